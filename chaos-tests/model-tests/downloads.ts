@@ -12,7 +12,7 @@ import { fileContains, textsIn } from "./text.js";
 /** Each user downloads this many of the newest files after a step, and one more in rotation. */
 const NEWEST_FILES = 3;
 
-/** Also learns the ids that the SDK has chosen. */
+/** Checks the descriptions of the log's files, and learns the ids that the SDK has chosen. */
 export function checkDescriptions(model: Model, system: System, log: Item[]): void {
   const items = log.filter(({ files }) => files);
   const entries = model.retained().filter(({ files }) => files);

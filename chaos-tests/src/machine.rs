@@ -88,7 +88,7 @@ impl Machine {
         Self { lacks: tries.into_iter().filter_map(failed).chain([release]).collect(), release: None }
     }
 
-    /// The same machine with the binary of the previous release.
+    /// Adds the binary of the previous release.
     ///
     /// # Errors
     /// The binary does not run, or has another format.

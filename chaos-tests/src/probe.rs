@@ -79,7 +79,7 @@ impl Http {
         Self::trusting(base, &Roots::default())
     }
 
-    /// The same with authorities of its own.
+    /// The node with that client URL, trusting these authorities.
     ///
     /// # Errors
     /// No HTTP client can be made.
@@ -87,7 +87,7 @@ impl Http {
         Self::showing(base, roots, None)
     }
 
-    /// The same, which also shows a certificate to servers that ask.
+    /// Like `trusting`, and shows a certificate to servers that ask.
     ///
     /// # Errors
     /// No HTTP client can be made.
@@ -101,14 +101,14 @@ impl Http {
         Ok(Self { client, base: base.into(), headers: HeaderMap::new() })
     }
 
-    /// The same, with one more header on every request.
+    /// Adds a header to every request.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: &'static str) -> Self {
         self.headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
         self
     }
 
-    /// The same for a value that is made up at run time.
+    /// Adds a header, whose value is made at run time, to every request.
     ///
     /// # Panics
     /// It is none that a header can have.
@@ -206,7 +206,7 @@ impl Socket {
         }
     }
 
-    /// The same where a refusal is expected.
+    /// Opens a socket that the node may refuse.
     ///
     /// # Errors
     /// There was no answer.
@@ -263,8 +263,8 @@ impl Socket {
         })
     }
 
-    /// The same where the socket may end: what it ended with, if the server said so. `on_push` gets each push when it arrives, which may be
-    /// long before the reply.
+    /// Like `call`, for a socket that may end: returns what it ended with, if the server said so. `on_push` gets each push when it
+    /// arrives, which may be long before the reply.
     ///
     /// # Errors
     /// The close code; none where the connection broke, or there was no reply in time.

@@ -35,7 +35,7 @@ pub const ELECTIONS: &str = "elections";
 pub const OWNER_CHANGES: &str = "owner_changes";
 /// Milliseconds that shards had no owner meanwhile, all together.
 pub const UNOWNED_MS: &str = "unowned_ms";
-/// The same of the shard that had none for longest.
+/// Milliseconds without an owner, for the shard that had none for longest.
 pub const UNOWNED_MS_MAX: &str = "unowned_ms_max";
 /// What gives nodes too little CPU.
 pub const THROTTLE: &str = "throttle";
@@ -83,7 +83,7 @@ pub const APP_REFUSALS: &str = "app_refusals";
 
 /// Subscriptions at the owner that received their user's revocation.
 pub const REVOKED_DIRECT: &str = "revoked_direct";
-/// The same at a node that relays.
+/// Subscriptions at a relaying node that received their user's revocation.
 pub const REVOKED_RELAYED: &str = "revoked_relayed";
 /// Signals that members of granted rooms received.
 pub const SIGNALS_HEARD: &str = "signals_heard";
@@ -91,7 +91,7 @@ pub const SIGNALS_HEARD: &str = "signals_heard";
 pub const PUBLISHES_WITHOUT_GRANT: &str = "publishes_without_grant";
 /// Messages that were requested and received after the ack of their redaction.
 pub const REDACTED_MESSAGES_READ: &str = "redacted_messages_read";
-/// The same for their edits.
+/// Edits that were requested and received after the ack of their message's redaction.
 pub const REDACTED_EDITS_READ: &str = "redacted_edits_read";
 /// Rooms that were read from an owner whose replica came from a snapshot.
 pub const REBUILT_OWNERS: &str = "rebuilt_owners";

@@ -99,7 +99,7 @@ impl Cluster {
         Self::start_with_settings(setup, &[]).await
     }
 
-    /// The same with settings of the nodes: names of environment variables, and values.
+    /// Starts a cluster with these settings of the nodes: names of environment variables, and values.
     ///
     /// # Errors
     /// As [`Cluster::start_with`].
@@ -107,8 +107,7 @@ impl Cluster {
         Self::start_prepared(Self::prepare(setup, None)?, settings).await
     }
 
-    /// The same with the nodes' logs, `node0.log` and so on, in a folder that stays. With `release`, the first nodes run
-    /// that binary.
+    /// Starts a cluster whose nodes' logs, `node0.log` and so on, go to a folder that stays. With `release`, the first nodes run that binary.
     ///
     /// # Errors
     /// As [`Cluster::start_with`].
@@ -214,7 +213,7 @@ impl Cluster {
         Ok(k)
     }
 
-    /// The same in the zone of node `former`, so that the new node takes replicas from that one only.
+    /// Makes room for one more node in the zone of node `former`, so that the new node takes replicas from that one only.
     pub(crate) fn place_successor(&mut self, former: usize) -> Result<usize> {
         let k = self.place_node()?;
         self.nodes[k].zone = self.nodes[former].zone.clone();
@@ -303,7 +302,7 @@ impl Cluster {
         &self.net
     }
 
-    /// The same, to change it.
+    /// The network between the nodes, to change it.
     pub fn net_mut(&mut self) -> &mut Net {
         &mut self.net
     }
@@ -337,7 +336,7 @@ impl Cluster {
         self.wait_ready().await
     }
 
-    /// The same, without waiting: for a node that cannot be ready yet.
+    /// Starts a node on its former data and ports without waiting, for a node that cannot be ready yet.
     ///
     /// # Errors
     /// It runs already, or does not start.
@@ -345,7 +344,7 @@ impl Cluster {
         self.spawn(k)
     }
 
-    /// The same, with settings for this start only: names of environment variables, and values.
+    /// Like `start_unready`, with settings for this start only: names of environment variables, and values.
     ///
     /// # Errors
     /// As [`Cluster::start_unready`].
@@ -556,7 +555,7 @@ impl Setup {
         Self { size, bridged: false, disk: DiskKind::Folder, files: None, timers: Timers::Relaxed }
     }
 
-    /// The same with [`Timers::Production`].
+    /// Switches to [`Timers::Production`].
     #[must_use]
     pub const fn with_production_timers(self) -> Self {
         Self { timers: Timers::Production, ..self }

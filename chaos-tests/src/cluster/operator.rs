@@ -116,7 +116,7 @@ impl Cluster {
         self.prepare_roomkeeper(args)?.await
     }
 
-    /// The same as a future that does not borrow the cluster, so that nodes can be killed meanwhile.
+    /// Like `roomkeeper`, but the future does not borrow the cluster, so that nodes can be killed meanwhile.
     pub(crate) fn prepare_roomkeeper(
         &self,
         args: &[&str],

@@ -67,7 +67,7 @@ impl Disk {
         }
     }
 
-    /// The same, to cut its power.
+    /// The image, to cut its power.
     ///
     /// # Errors
     /// As [`Disk::image`].

@@ -509,7 +509,7 @@ impl RunInfo {
         Self { scenario: scenario.to_owned(), seed, nodes, ..Self::default() }
     }
 
-    /// The same, where every operation has to end in this time.
+    /// Requires every operation to end in this time.
     #[must_use]
     pub fn with_op_limit(self, limit: Duration) -> Self {
         let limit = u64::try_from(limit.as_micros()).unwrap_or(u64::MAX);
@@ -522,7 +522,7 @@ impl RunInfo {
         deadline + Duration::from_micros(self.stall_us)
     }
 
-    /// The same, with one more gate.
+    /// Adds a gate: the count must reach `at_least`.
     #[must_use]
     pub fn with_gate(mut self, count: &str, at_least: u64) -> Self {
         self.gates.push(Gate::new(count, at_least));

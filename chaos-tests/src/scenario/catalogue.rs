@@ -33,22 +33,22 @@ fn appends(seed: u64) -> Plan {
     Plan { seed, features: 2, guests: true, ..Plan::new("r", 6) }
 }
 
-/// The same without members: to wait until who is there is known would take a third of the time of the run.
+/// The load of `appends` without members, because waiting for presence to settle would take a third of the run.
 fn memberless(seed: u64) -> Plan {
     Plan { members: false, ..appends(seed) }
 }
 
-/// The same, with readers and every other writer waiting for an owner that sleeps, as browsers do.
+/// A load whose readers and every other writer wait for an owner that sleeps, as browsers do.
 fn waiting(seed: u64) -> Plan {
     Plan { answer_timeout: ms(20_000), ..appends(seed) }
 }
 
-/// The same, with subscribers that come and go.
+/// A load with subscribers that come and go.
 fn churning(seed: u64) -> Plan {
     Plan { churn: Some(Duration::from_secs(4)), ..appends(seed) }
 }
 
-/// The same beside time clocks and purses.
+/// A load that also has time clocks and purses.
 fn mixed(seed: u64) -> Plan {
     churning(seed).with_apps()
 }
@@ -59,7 +59,7 @@ fn light(seed: u64) -> Plan {
     Plan { members: false, pause: plan.pause * 3, ..plan }
 }
 
-/// The same load with retries that outlast the restart of their node. Each retry may use only one node.
+/// Makes a load's retries outlast the restart of their node. Each retry may use only one node.
 fn through_restarts(plan: Plan) -> Plan {
     Plan { retry_deadline: plan.deadline, ..plan }
 }
@@ -125,7 +125,7 @@ fn large(seed: u64) -> Plan {
     Plan { filling: 16_000..=24_000, pause: ms(24), ..memberless(seed) }
 }
 
-/// The same load with large messages in one room, and files in another.
+/// Gives a load large messages in one room, and files in another.
 fn with_large_values(plan: Plan) -> Plan {
     Plan { large_values: true, ..plan }
 }

@@ -27,7 +27,7 @@ const SOME: u64 = 10;
 /// How long a room may take to serve again after a fault. What is promised after the healing is less, and judged
 /// by I21.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(20);
-/// The same with [`Timers::Relaxed`], and how long the load may then continue to meet its gates.
+/// How long a room may take to serve again with [`Timers::Relaxed`], and how long the load may then continue to meet its gates.
 const RELAXED_LIMIT: Duration = Duration::from_secs(60);
 /// How long the machine may stall in a run with [`Timers::Relaxed`], or with outboxes.
 const STALL_US: u64 = 10_000_000;

@@ -19,7 +19,7 @@ use crate::history::features::{CommitInvoke, Following};
 
 /// Messages that the server may be ahead of what is committed: few, so that it has to wait.
 const CREDIT: u64 = 12;
-/// The same once nothing is published any more: on a busy machine thousands may be left to process.
+/// The credit once nothing is published any more. On a busy machine, thousands of messages may be left to process.
 const CREDIT_AT_END: u64 = 500;
 /// Number of batches after which a process is killed.
 const LIFE: std::ops::RangeInclusive<u32> = 3..=25;

@@ -195,7 +195,7 @@ impl Workload {
         self.more_acks_of(&self.plan.rooms, count, limit).await
     }
 
-    /// The same for some of the rooms.
+    /// Waits until each of these rooms has `count` more acked publishes.
     ///
     /// # Errors
     /// One has not within `limit`, or is none of the load's rooms.

@@ -50,12 +50,12 @@ pub struct Plan {
     /// From a publish to its end, over all of the client's own retries: longer than an ordinary outage, so
     /// that an unknown outcome is the exception.
     pub deadline: Duration,
-    /// The same for a retry through a chosen node, which may be dead.
+    /// The deadline of a retry through a chosen node, which may be dead.
     pub retry_deadline: Duration,
     /// How long readers and every other writer stay with a silent owner that owes them an answer. With little patience they have left
     /// before a stopped one wakes, and nobody hears what it says then.
     pub answer_timeout: Duration,
-    /// The same for all other clients, if not the SDK's default.
+    /// The `answer_timeout` of all other clients, if not the SDK's default.
     pub others_answer_timeout: Option<Duration>,
     /// Number of rooms that also have a durable consumer that is killed again and again, one who holds
     /// messages and subscribers who are told of them, and one who publishes on a condition.
@@ -117,7 +117,7 @@ impl Plan {
         }
     }
 
-    /// The same with rooms that have an app, beside the others. The load as a whole stays what it was.
+    /// Adds rooms that have an app. The total load does not change.
     ///
     /// # Panics
     /// Their names are none, which does not happen.
@@ -133,8 +133,8 @@ impl Plan {
         self
     }
 
-    /// The same with clients that tolerate a slow node. By default they reconnect and resend after 800 ms of silence,
-    /// which overloads a busy machine further. A killed node closes its connections, so they still notice that at once.
+    /// Makes the clients tolerate a slow node. By default they reconnect and resend after 800 ms of silence, which overloads a busy
+    /// machine further. A killed node closes its connections, so they still notice that at once.
     #[must_use]
     pub fn with_relaxed_clients(self) -> Self {
         let answer_timeout = Duration::from_secs(7);

@@ -115,7 +115,7 @@ fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
     files_where(dir, &mut |bytes| String::from_utf8_lossy(bytes).contains(text))
 }
 
-/// The same for any test of a file's bytes or of a block.
+/// The files below `dir` whose bytes, or one of whose compressed blocks, pass the test.
 pub(crate) fn files_where(dir: &Path, is_match: &mut dyn FnMut(&[u8]) -> bool) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for path in dir.read_dir().unwrap().map(|entry| entry.unwrap().path()) {

@@ -33,7 +33,7 @@ async fn roomkeeper(cluster: &Cluster, args: &[&str]) -> (i32, String) {
     (status.code().unwrap(), said)
 }
 
-/// The same, and it must succeed.
+/// Runs `roomkeeper` against the cluster, and requires success.
 async fn done(cluster: &Cluster, args: &[&str]) -> String {
     let (code, said) = roomkeeper(cluster, args).await;
     assert_eq!(code, 0, "{args:?}: {said}");

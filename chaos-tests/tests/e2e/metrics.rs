@@ -17,7 +17,7 @@ async fn scrape(cluster: &Cluster) -> String {
     response.text().await.unwrap()
 }
 
-/// The same of a node that owns all it holds. One that was just started may know so before it serves them all.
+/// Scrapes a node once it owns all shards that it holds. A node that has just started may know of them before it serves them all.
 async fn scrape_of_an_owner(cluster: &Cluster) -> String {
     let owns_all =
         |text: &str| value(text, "roomkeeper_shards_owned") == value(text, "roomkeeper_shards_held");

@@ -30,7 +30,7 @@ impl Trial {
         Self::start_with(name, Setup::plain(size), rooms, &[]).await
     }
 
-    /// The same with any cluster, and settings of the nodes: names of environment variables, and values.
+    /// Starts any cluster and a load. `settings` are names of the nodes' environment variables, and values.
     pub(crate) async fn start_with(name: &str, setup: Setup, rooms: u32, settings: &[(&str, &str)]) -> Self {
         let (scratch, plan) = (Scratch::new().unwrap(), Plan::new(name, rooms));
         let plan = if setup.timers == Timers::Relaxed { plan.with_relaxed_clients() } else { plan };

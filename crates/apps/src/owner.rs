@@ -38,7 +38,7 @@ pub(crate) async fn publish_as_owner(
     retry(rooms, until, attempt).await
 }
 
-/// The same at whichever node owns the room.
+/// Like `publish_as_owner`, but at whichever node owns the room.
 ///
 /// # Errors
 /// As [`publish_as_owner`].

@@ -99,7 +99,7 @@ impl Claims {
     }
 }
 
-/// The same time in milliseconds.
+/// Converts a claim's time from seconds to milliseconds.
 pub(crate) fn millis(seconds: u64) -> Timestamp {
     Timestamp(seconds.saturating_mul(1_000))
 }

@@ -162,7 +162,7 @@ impl Identity {
         self.visit
     }
 
-    /// The same on the connection with this number. No effect unless it has the name that all visitors share.
+    /// Sets the number of the connection. No effect unless the identity has the name that all visitors share.
     #[must_use]
     pub fn with_visit(self, number: u32) -> Self {
         let visit = NonZeroU32::new(number).filter(|_| self.user == UserId::anonymous());
@@ -190,26 +190,26 @@ impl Identity {
         }
     }
 
-    /// The same with a role in the cluster.
+    /// Sets the identity's role in the cluster.
     #[must_use]
     pub fn with_role(self, role: Option<Role>) -> Self {
         Self { role, ..self }
     }
 
-    /// The same, known by this token.
+    /// Records the token that proves the identity.
     #[must_use]
     pub fn with_token(self, token: TokenRef) -> Self {
         Self { token: Some(Arc::new(token)), ..self }
     }
 
-    /// The same, expiring at this time at the latest.
+    /// Makes the identity expire at this time at the latest.
     #[must_use]
     pub fn until(self, end: Timestamp) -> Self {
         Self { expires: Some(self.expires.map_or(end, |own| own.min(end))), ..self }
     }
 
-    /// The same with more actions in one shared room, for as long as the token of `given_by` is valid. No effect unless scopes
-    /// govern the identity, and it lacks one of the actions.
+    /// Adds actions in one shared room, for as long as the token of `given_by` is valid. No effect unless scopes govern the identity,
+    /// and it lacks one of the actions.
     #[must_use]
     pub fn with_channel(mut self, room: RoomName, actions: Actions, given_by: &Self) -> Self {
         let is_governed = matches!(self.reach, Reach::Scopes(_)) && room.user().is_none();
@@ -227,7 +227,7 @@ impl Identity {
         self.channel(room).map(|channel| &channel.given_by)
     }
 
-    /// The same without the further token for this room.
+    /// Removes the further token for this room.
     #[must_use]
     pub fn without_channel(mut self, room: &RoomName) -> Self {
         if let Some(channels) = &mut self.channels {
@@ -236,7 +236,7 @@ impl Identity {
         self
     }
 
-    /// The same without the scopes of other rooms.
+    /// Removes the scopes of other rooms.
     pub(crate) fn narrowed_to(mut self, room: &RoomName) -> Self {
         let scope = Scope::of_room(room, self.actions(room));
         if let Reach::Scopes(scopes) = &mut self.reach {
@@ -245,7 +245,7 @@ impl Identity {
         self
     }
 
-    /// The same without an end: somebody else watches its token.
+    /// Removes the expiry, for a caller that watches the token itself.
     #[must_use]
     pub fn without_end(self) -> Self {
         let mut endless = Self { expires: None, token: None, ..self };

@@ -143,7 +143,7 @@ mod tests {
         }
     }
 
-    /// The same by the definition, in exponential time.
+    /// Matches a name by the definition of patterns, in exponential time.
     fn by_definition(pattern: &[u8], name: &[u8]) -> bool {
         match pattern {
             [] => name.is_empty(),

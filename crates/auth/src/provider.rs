@@ -71,7 +71,7 @@ pub struct Provider {
     rules: Arc<[Rule]>,
     /// `None`: it has not answered yet.
     keys: Option<PublishedKeys>,
-    /// That of browsers, and that of devices if they have their own.
+    /// The OAuth client of browsers, and that of devices if they have their own.
     clients: Arc<[Client]>,
 }
 
@@ -139,7 +139,7 @@ impl Provider {
         Ok(Self { config: Arc::new(config), rules, keys: None, clients })
     }
 
-    /// The same with the secrets of its clients. `read` finds a secret at the place that the configuration names.
+    /// Adds the secrets of the provider's clients. `read` finds a secret at the place that the configuration names.
     ///
     /// # Errors
     /// A secret is not there, or empty.
@@ -204,7 +204,7 @@ impl Provider {
         )
     }
 
-    /// The same with the keys that it publishes now.
+    /// A copy of the provider with the keys that it publishes now.
     pub(crate) fn with_keys(&self, keys: PublishedKeys) -> Self {
         Self { keys: Some(keys), ..self.clone() }
     }

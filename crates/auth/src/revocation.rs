@@ -34,11 +34,11 @@ pub struct TokenRef {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
-    /// Those of this user, and those of the sessions that it began.
+    /// The tokens of this user, and those of the sessions that the user began.
     User(String),
     /// The one with this id (`jti`).
     Id(String),
-    /// Those that are signed with this key (`kid`).
+    /// The tokens that are signed with this key (`kid`).
     Key(String),
 }
 

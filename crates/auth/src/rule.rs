@@ -278,7 +278,7 @@ mod tests {
         }
     }
 
-    /// Otherwise users could enter a colleague's address.
+    /// Without that check, users could enter a colleague's address.
     #[test]
     fn email_counts_only_if_its_provider_has_verified_it() {
         let config = || json!({ "when": { "email": "*@example.com" }, "rooms": "a", "actions": "all" });

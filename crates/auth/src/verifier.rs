@@ -163,7 +163,7 @@ impl Verifier {
         &self.providers
     }
 
-    /// The same with the keys that a provider, the one at this place, publishes now.
+    /// A copy of the verifier with the keys that the provider at this index publishes now.
     #[must_use]
     pub fn with_keys(&self, provider: usize, keys: PublishedKeys) -> Self {
         let mut changed = self.clone();
@@ -173,7 +173,7 @@ impl Verifier {
         changed
     }
 
-    /// The same with the configured keys, the issuer and the audience of `newer`.
+    /// A copy of the verifier with the configured keys, the issuer and the audience of `newer`.
     #[must_use]
     pub fn with_configured_keys_of(&self, newer: Self) -> Self {
         let known = self.keys.keys().chain(&self.removed).chain(&newer.removed);
@@ -187,7 +187,7 @@ impl Verifier {
         self.keys.iter().map(|(id, key)| RingKey::configured(id.clone(), Fingerprint::of(key))).collect()
     }
 
-    /// The same without the keys that the ring retires, and with those that it adds under a free id.
+    /// A copy of the verifier without the keys that the ring retires, and with those that it adds under a free id.
     #[must_use]
     pub fn with_ring(&self, ring: &KeyRing) -> Self {
         let mut changed = self.clone();
@@ -232,7 +232,7 @@ impl Verifier {
         (!self.providers[provider].has_key(&key)).then_some(provider)
     }
 
-    /// The same for a token that another node has verified.
+    /// Like `lacks_key_of`, for a token that another node has verified.
     #[must_use]
     pub fn lacks_key_of_verified(&self, token: &TokenRef) -> Option<usize> {
         let (issuer, key) = token.issuer.as_ref().zip(token.key.as_ref())?;

@@ -25,7 +25,7 @@ const LISTED_FILES_MIN: usize = 100;
 pub struct CheckedFiles {
     /// How many there are.
     pub count: u64,
-    /// Those with an object that is missing or has another size. Empty if no store was given.
+    /// The files with an object that is missing or has another size. Empty if no store was given.
     pub lost: Vec<FileId>,
     /// What is wrong with the first of those.
     pub first_loss: Option<String>,
@@ -76,7 +76,7 @@ impl Repository {
         Ok(checked)
     }
 
-    /// The same for one room. A room that the backup lacks has no files.
+    /// Like `check_files`, for one room. A room that the backup lacks has no files.
     ///
     /// # Errors
     /// As [`Repository::check_files`].

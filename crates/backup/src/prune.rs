@@ -18,7 +18,7 @@ const DELETES_AT_ONCE: usize = 8;
 pub struct Selection {
     /// All but this many newest of each cluster. So the backups of an empty cluster that was founded by mistake displace no others.
     pub keep: Option<NonZeroUsize>,
-    /// These, even if they are damaged.
+    /// Backups to delete, even if they are damaged.
     pub delete: Vec<BackupId>,
 }
 

@@ -297,7 +297,7 @@ fn write(store: &ReplicaStore, writes: &[Write]) -> Result<(), Error> {
     }
 }
 
-/// The same, for code that works on any rows.
+/// Like `write`, for code that works on any rows. Blocks.
 fn write_rows(store: &ReplicaStore, writes: &[Write]) -> Result<(), RowsError> {
     write(store, writes).map_err(|error| RowsError::Io(error.into()))
 }

@@ -48,12 +48,12 @@ pub enum AdminReply {
 }
 
 impl AdminArgs {
-    /// These addresses.
+    /// Asks the admin ports at these addresses.
     pub fn at(admin: Vec<String>) -> Self {
         Self { admin, skipped: Vec::new() }
     }
 
-    /// The same without these advertised addresses.
+    /// Leaves out these advertised addresses.
     pub fn except(self, addresses: impl Iterator<Item = String>) -> Self {
         Self { skipped: addresses.collect(), ..self }
     }
@@ -66,7 +66,7 @@ impl AdminArgs {
         self.ask_with(connect, method, path, &()).await
     }
 
-    /// The same with a body.
+    /// Asks for a change, with a request body.
     ///
     /// # Errors
     /// As [`AdminArgs::send`].
@@ -104,7 +104,7 @@ impl AdminArgs {
         Ok(self.send_to_any(connect, method, path, body).await?.map(|(_, answer)| answer))
     }
 
-    /// The same, and also returns the address that answered.
+    /// Like `send`, and also returns the address that answered.
     ///
     /// # Errors
     /// As [`AdminArgs::send`].

@@ -96,8 +96,8 @@ impl ConnectArgs {
         }
     }
 
-    /// The same for this admin address. The profile's token needs TLS, and an address that the cluster advertises or a host of the
-    /// profile: its authority may be public, and vouch for other clusters too.
+    /// The connection flags for this admin address. The profile's token needs TLS, and an address that the cluster advertises or a host
+    /// of the profile: its authority may be public, and vouch for other clusters too.
     pub fn towards(&self, address: &str, is_advertised: bool) -> Self {
         let host = |url: &str| Some(reqwest::Url::parse(url).ok()?.host_str()?.to_owned());
         let mut own = self.profile.iter().flat_map(|(_, profile)| &profile.urls).filter_map(|url| host(url));

@@ -100,7 +100,7 @@ pub fn time(millis: u64) -> String {
     time_as(millis, humantime::format_rfc3339_seconds)
 }
 
-/// The same as `2026-12-20T18:30:00.123Z`.
+/// Milliseconds since 1970 as `2026-12-20T18:30:00.123Z`.
 pub fn exact_time(millis: u64) -> String {
     time_as(millis, humantime::format_rfc3339_millis)
 }

@@ -132,7 +132,7 @@ impl Profile {
         }
     }
 
-    /// The same with the URLs of the cluster's current nodes. A profile that names only a load balancer stays as it is.
+    /// A copy of the profile with the URLs of the cluster's current nodes. A profile that names only a load balancer stays as it is.
     #[must_use]
     pub fn with_nodes(&self, map: &ClusterMap) -> Self {
         let urls = map.nodes.iter().map(|node| trimmed(&node.url)).filter(|url| url.starts_with("https://"));

@@ -88,7 +88,7 @@ impl Client {
         })
     }
 
-    /// The same client for another user; its counters are shared.
+    /// Returns a client for another user, which shares this one's settings and counters.
     #[must_use]
     pub fn as_user(&self, user: UserId) -> Self {
         let config = ClientConfig { user: Some(user), ..self.config.as_ref().clone() };
@@ -96,7 +96,7 @@ impl Client {
         Self { config: Arc::new(config), budget: Arc::default(), ..self.clone() }
     }
 
-    /// The same client with this token, or without one; its counters are shared.
+    /// Returns a client with this token, or without one, which shares this one's other settings and its counters.
     #[must_use]
     pub fn with_token(&self, token: Option<TokenSource>) -> Self {
         let config = ClientConfig { token, ..self.config.as_ref().clone() };
@@ -215,9 +215,9 @@ pub struct ClientConfig {
     /// A server that sends nothing for this long, not even the answer to a ping, counts as gone. Part of a frame counts as
     /// something, and so does what it takes of a frame that is sent to it: none of these limits ends a slow transfer.
     pub idle_timeout: Duration,
-    /// The same while calls wait for an answer: then a stopped owner must not cost more than its failover.
-    /// A server that answers the ping may take longer over the calls. If a room gives a node up and then reaches it again, the node
-    /// was only slow, and gets twice the time for a minute.
+    /// Replaces `idle_timeout` while calls wait for an answer, so that a stopped owner costs no more than its failover. A server that
+    /// answers the ping may take longer over the calls. If a room gives a node up and then reaches it again, the node was only slow,
+    /// and gets twice the time for a minute.
     pub answer_timeout: Duration,
     /// Redirects followed in a row before the client goes back to the seeds.
     pub hops_max: usize,

@@ -38,12 +38,12 @@ pub struct Description {
 }
 
 impl Description {
-    /// The same with this text of a JSON object.
+    /// Sets the description: the text of a JSON object.
     pub fn with_meta(self, meta: impl Into<Bytes>) -> Self {
         Self { meta: Some(meta.into()), ..self }
     }
 
-    /// The same with read receipts turned on or off.
+    /// Turns read receipts on or off.
     pub fn with_receipts(self, receipts: bool) -> Self {
         Self { receipts: Some(receipts), ..self }
     }
@@ -65,7 +65,7 @@ pub struct Badges {
 pub struct Badge {
     /// The rooms with unread messages.
     pub rooms: u64,
-    /// Those messages. At the level `mentions`, only mentions and replies to the user count.
+    /// The unread messages. At the level `mentions`, only mentions and replies to the user count.
     pub messages: u64,
     /// The unread messages that mention the user.
     pub mentions: u64,

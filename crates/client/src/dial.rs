@@ -325,7 +325,7 @@ pub(crate) fn parse_base(text: &str) -> Result<Url, Error> {
     Ok(url)
 }
 
-/// The same place under `ws` or `wss`, as a handshake needs it.
+/// Changes a URL's scheme to `ws` or `wss`, as a handshake needs it.
 pub(crate) fn as_socket(mut url: Url) -> Url {
     let scheme = if ["https", "wss"].contains(&url.scheme()) { "wss" } else { "ws" };
     // Between these special schemes this always succeeds.

@@ -1,4 +1,4 @@
-//! One subscription over all of its connections: where it stands, how much it may be sent, who is there.
+//! The state of one subscription across reconnects: its position, its credit and the room's presence.
 
 use std::time::Duration;
 
@@ -10,24 +10,24 @@ use crate::resume::Resume;
 use crate::roster::Roster;
 use crate::{Error, Presence, SubscribeOptions};
 
-/// See the module.
+/// Decides where a subscription joins, which items it delivers and how much credit it grants, without I/O.
 #[derive(Debug)]
 pub(crate) struct Feed {
     options: SubscribeOptions,
     resume: Resume,
     flow: Flow,
-    /// Where presence was asked for and the room has it.
+    /// Set if the subscriber asked for presence, and the room provides it.
     roster: Option<Roster>,
 }
 
 impl Feed {
-    /// `patient`: holes are waited for.
+    /// With `patient`, items that arrive after a hole wait for the missing ones.
     pub(crate) fn new(options: SubscribeOptions, patient: bool) -> Self {
         let resume = Resume::new(options.from, patient);
         Self { resume, flow: Flow::new(&options), options, roster: None }
     }
 
-    /// What joins the room where the subscription stands.
+    /// Builds the `join` that continues at the subscription's position.
     pub(crate) fn join(&mut self, life: Option<LifeId>) -> Join {
         let (from, credit) = self.flow.join(&self.resume);
         Join {
@@ -41,10 +41,10 @@ impl Feed {
         }
     }
 
-    /// The join was answered.
+    /// Applies the reply to a join.
     ///
     /// # Errors
-    /// [`Error::Gap`]: what was asked for is not what comes.
+    /// [`Error::Gap`]: the server continues after the next expected offset, so items are missing.
     pub(crate) fn joined(&mut self, ok: &JoinOk, now: Instant) -> Result<(), Error> {
         let first = self.resume.next().is_none();
         self.resume.joined(ok)?;
@@ -68,8 +68,8 @@ impl Feed {
         self.flow = Flow::new(&self.options);
     }
 
-    /// A join from `asked` was refused, because the room keeps messages from `first` on. Returns whether another join helps: a
-    /// consumer with credit asks again for what it has received and not committed, but does not need it.
+    /// Handles a join from `asked` that was refused because the log now begins at `first`. Returns whether another join can succeed.
+    /// It can for a consumer with credit that has received all trimmed items, and only asked for them again as they are uncommitted.
     pub(crate) fn trimmed(&mut self, asked: From, first: Offset) -> bool {
         let Flow::Commits { processed, .. } = &mut self.flow else { return false };
         let is_behind = matches!(asked, From::Offset(from) | From::Range(from, _) if from < first);
@@ -80,73 +80,73 @@ impl Feed {
         has_missed_nothing
     }
 
-    /// Messages, pushed as they were stored or because a heartbeat showed that they are missing.
+    /// Accepts pushed items, new or resent after a heartbeat, and returns those that can be delivered in order.
     ///
     /// # Errors
-    /// [`Error::Gap`]: something is missing for good.
+    /// [`Error::Gap`]: items are missing, and another join would not bring them.
     pub(crate) fn take(&mut self, items: Vec<Item>, now: Instant) -> Result<Vec<Item>, Error> {
         self.resume.take(items, now)
     }
 
-    /// The offset that is missing, where something behind it is there.
+    /// The first missing offset, if a later item has arrived.
     pub(crate) fn hole(&self) -> Option<Offset> {
         self.resume.hole()
     }
 
-    /// Something missing that was waited for long enough.
+    /// Gives up a hole that has lasted for `patience`, and returns it as an error.
     pub(crate) fn give_up_hole(&mut self, now: Instant, patience: Duration) -> Option<Error> {
         self.resume.give_up_hole(now, patience)
     }
 
-    /// Whether all of its range was taken.
+    /// Whether the subscription has received its whole range.
     pub(crate) fn is_done(&self) -> bool {
         self.resume.is_done()
     }
 
-    /// What a heartbeat says of it.
+    /// The received offsets, as a heartbeat reports them.
     pub(crate) fn seen(&self) -> Seen {
         let upto = self.resume.next().map(|next| Offset(next.get().saturating_sub(1)));
         Seen { here: true, seen: self.resume.early().collect(), upto }
     }
 
-    /// The subscriber has read everything up to there.
+    /// Records that the subscriber has read up to `offset`, inclusive.
     pub(crate) fn read(&mut self, offset: Offset) {
         self.flow.read(offset);
     }
 
-    /// A commit goes out, maybe under another name.
+    /// Records an outgoing commit. Commits of other consumers or users do not affect the credit.
     pub(crate) fn commits(&mut self, commit: &Commit) {
         if self.options.consumer.as_ref() == Some(&commit.consumer) && commit.user.is_none() {
             self.flow.committed(commit.offset, self.resume.next());
         }
     }
 
-    /// How much more to grant now; counts as granted.
+    /// Returns the credit to send now, if any, and records it as granted.
     pub(crate) fn grant(&mut self) -> Option<u64> {
         self.flow.grant()
     }
 
-    /// Whether it has to be asked who is there.
+    /// Whether the subscription tracks the room's presence.
     pub(crate) fn has_roster(&self) -> bool {
         self.roster.is_some()
     }
 
-    /// Whether it is time to ask again.
+    /// Whether a request for the members is due.
     pub(crate) fn asks_presence(&mut self, now: Instant) -> bool {
         self.roster.as_mut().is_some_and(|roster| roster.asks(now))
     }
 
-    /// Who came and went.
+    /// Applies a push of joins and leaves, and returns the event for the subscriber, if any.
     pub(crate) fn presence_pushed(&mut self, push: PresencePush, now: Instant) -> Option<Presence> {
         self.roster.as_mut()?.pushed(push, now)
     }
 
-    /// Who is there.
+    /// Applies the reply to a request for the members, and returns the event for the subscriber.
     pub(crate) fn presence_answered(&mut self, members: Vec<Member>) -> Option<Presence> {
         Some(self.roster.as_mut()?.answered(members))
     }
 
-    /// The question who is there was not answered; `for_good`: it never will be.
+    /// Handles a failed request for the members: schedules a retry, or stops tracking presence if the failure is `for_good`.
     pub(crate) fn presence_unanswered(&mut self, for_good: bool, now: Instant) {
         match &mut self.roster {
             Some(_) if for_good => self.roster = None,
@@ -156,25 +156,25 @@ impl Feed {
     }
 }
 
-/// What a consumer without a credit of its own is sent ahead of what it has read.
+/// How many unread messages the server may send to a consumer that has set no credit.
 const WINDOW: u64 = 1_024;
 
-/// What lets the server send more messages. Offsets here are of the last message, 0 for none.
+/// Flow control: what allows the server to send more messages. Each offset here is inclusive, and 0 means no message.
 #[derive(Debug)]
 pub(crate) enum Flow {
-    /// Nothing: the server sends as fast as the socket accepts.
+    /// No credit: the server sends as fast as the socket accepts.
     Free,
-    /// Reading: the client grants as many messages as were read, half a window at a time.
+    /// Reads earn credit: the client grants as many messages as were read, at least half a window at a time.
     Reads {
         window: u64,
-        /// What the last join asked for.
+        /// The credit of the last join.
         asked: u64,
         /// The last message read.
         read: u64,
-        /// The last one that the server may send.
+        /// The last message that the server may send.
         limit: u64,
     },
-    /// Committing: the server counts.
+    /// Commits earn credit, which the server computes itself.
     Commits {
         window: u64,
         /// The last message that counts as processed, whether the server knows it or not.
@@ -192,7 +192,7 @@ impl Flow {
         }
     }
 
-    /// Messages that may be on their way to the subscriber, unread; `None`: any number.
+    /// The most unread messages that may be in flight; `None` if there is no limit.
     pub(crate) fn window(&self) -> Option<u64> {
         match self {
             Self::Free => None,
@@ -200,13 +200,13 @@ impl Flow {
         }
     }
 
-    /// Whether it has to be told what was read.
+    /// Whether the caller must report the subscriber's reads.
     pub(crate) fn needs_reads(&self) -> bool {
         matches!(self, Self::Reads { .. })
     }
 
-    /// Where to join, and with what credit, so that the limit is what it would be without a reconnect. A
-    /// window of commits begins behind what was processed: what follows is sent again, and dropped here.
+    /// Returns the start and the credit of a join, chosen so that a reconnect does not change the limit. With commits, the join
+    /// starts after the last processed message. The server then resends the uncommitted ones, and the client drops them.
     pub(crate) fn join(&mut self, resume: &Resume) -> (From, Option<u64>) {
         let next = resume.next().map(Offset::get);
         match self {
@@ -222,7 +222,7 @@ impl Flow {
         }
     }
 
-    /// The join was answered; `first`: it is the subscription's first one.
+    /// Applies the reply to a join. `first` is set for the subscription's first join.
     pub(crate) fn joined(&mut self, ok: &JoinOk, first: bool) {
         let before = ok.from.get().saturating_sub(1);
         match self {
@@ -241,21 +241,21 @@ impl Flow {
         }
     }
 
-    /// The subscriber has read everything up to there.
+    /// Records that the subscriber has read up to `offset`, inclusive.
     pub(crate) fn read(&mut self, offset: Offset) {
         if let Self::Reads { read, .. } = self {
             *read = offset.get().max(*read);
         }
     }
 
-    /// The subscriber has committed everything up to there; `next` is what it would be sent next.
+    /// Records a commit of `offset`, but never beyond the received messages, which end before `next`.
     pub(crate) fn committed(&mut self, offset: Offset, next: Option<Offset>) {
         if let (Self::Commits { processed, .. }, Some(next)) = (self, next) {
             *processed = offset.get().min(next.get() - 1).max(*processed);
         }
     }
 
-    /// How much more to grant now, which counts as granted from then on.
+    /// Returns the credit to send now, if any, and records it as granted.
     pub(crate) fn grant(&mut self) -> Option<u64> {
         let Self::Reads { window, read, limit, .. } = self else { return None };
         let more = (*read + *window).saturating_sub(*limit);

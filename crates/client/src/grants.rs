@@ -55,7 +55,7 @@ impl NewRoom {
         Self { members: Some(members), ..Self::granted() }
     }
 
-    /// The same with this [description](NewRoom::meta).
+    /// Sets the room's [description](NewRoom::meta).
     #[must_use]
     pub fn with_meta(self, meta: impl Into<Bytes>) -> Self {
         Self { meta: Some(meta.into()), ..self }

@@ -90,7 +90,7 @@ impl Handle {
         self.ask(command, false).await
     }
 
-    /// The same, on one connection only.
+    /// Sends a command on one connection only, and waits for its answer.
     pub(crate) async fn call_once(&self, command: Command) -> Result<Reply, Error> {
         self.ask(command, true).await
     }

@@ -51,22 +51,22 @@ impl PageQuery {
         Self::new(Start::Time(time), Direction::Forward)
     }
 
-    /// The same among the replies to this message.
+    /// Selects only the replies to this message.
     pub const fn in_thread(self, root: MessageId) -> Self {
         Self { thread: Some(root), ..self }
     }
 
-    /// The same with each message's [unread replies](CurrentMessage::unread_replies).
+    /// Asks for each message's [unread replies](CurrentMessage::unread_replies).
     pub const fn with_unread_replies(self) -> Self {
         Self { threads: true, ..self }
     }
 
-    /// The same with at most this many messages.
+    /// Limits the page to this many messages.
     pub const fn with_limit(self, limit: u32) -> Self {
         Self { limit, ..self }
     }
 
-    /// The same selection, from the `previous` or `next` of a page on.
+    /// Continues the selection from the `previous` or `next` of a page.
     pub const fn continuing(self, from: Offset, direction: Direction) -> Self {
         Self { from: Start::Offset(from), direction, ..self }
     }
@@ -127,7 +127,7 @@ pub struct CurrentMessage {
     pub edited: Option<Timestamp>,
     /// The number of its replies, without redacted ones.
     pub replies: u64,
-    /// Those after the user's read position in its thread, at most 100. It is 0 unless the [query](PageQuery::threads) asks for it.
+    /// The replies after the user's read position in its thread, at most 100. It is 0 unless the [query](PageQuery::threads) asks for it.
     pub unread_replies: u64,
     /// The number of its reactions, without redacted ones.
     pub reactions: u64,
@@ -190,7 +190,7 @@ impl Room {
 }
 
 impl Client {
-    /// The same as [`Room::page`], without a socket.
+    /// Reads messages as people see them, like [`Room::page`], but without a socket.
     ///
     /// # Errors
     /// As [`Room::page`].

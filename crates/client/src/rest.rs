@@ -232,7 +232,7 @@ impl Client {
         self.get(&at(&parse_base(node)?, "/readyz", &[])).await.map(drop)
     }
 
-    /// That node's own copy of a room; `None` where the node has no replica of it.
+    /// A node's own copy of a room; `None` if the node has no replica of it.
     ///
     /// # Errors
     /// [`Error::Unreachable`] and the like: nothing is retried.
@@ -246,7 +246,7 @@ impl Client {
         }
     }
 
-    /// The same for a node whose URL may not lead to it from here: then a seed relays the request.
+    /// A node's own copy of a room, for a node whose URL may be unreachable from here. A seed then relays the request.
     ///
     /// # Errors
     /// As [`Client::local_copy`].

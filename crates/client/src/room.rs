@@ -85,9 +85,8 @@ impl Room {
         self.send(all(messages), Some(expect), None).await?.await
     }
 
-    /// The same as [`Room::publish`], but returns once the messages are on their way, so that the next ones
-    /// can follow before the answer. Publishes of one task keep their order, also over reconnects. Waits
-    /// while the window is full.
+    /// Appends messages like [`Room::publish`], but returns once they are on their way, so that the next ones can follow before the
+    /// answer. Publishes of one task keep their order, also over reconnects. Waits while the window is full.
     ///
     /// # Errors
     /// [`Error::Stopped`] if the room's handle was closed.
@@ -104,7 +103,7 @@ impl Room {
         self.submit_pipelined(drafts).await?.await
     }
 
-    /// The same, but returns once the drafts are on their way, as [`Room::publish_pipelined`] does.
+    /// Appends drafts like [`Room::submit`], but returns once they are on their way, as [`Room::publish_pipelined`] does.
     ///
     /// # Errors
     /// `bad_request`: the kinds differ. [`Error::Stopped`].
@@ -207,8 +206,8 @@ impl Room {
         self.join(options.into(), false).await
     }
 
-    /// The same as [`Room::subscribe`], with [`Event::Log`](crate::Event::Log) instead of [`Event::Items`](crate::Event::Items): for
-    /// programs that need replies, edits, redactions or changes of grants.
+    /// Receives the room's items like [`Room::subscribe`], but as [`Event::Log`](crate::Event::Log) instead of
+    /// [`Event::Items`](crate::Event::Items). Use it if you need replies, edits, redactions or changes of grants.
     ///
     /// # Errors
     /// As [`Room::subscribe`].
@@ -293,7 +292,7 @@ impl Room {
         self.commit(consumer, Offset(0)).await
     }
 
-    /// The same of another user's consumer, for operators.
+    /// The durable cursor of another user's consumer, for operators.
     ///
     /// # Errors
     /// As [`Room::commit`]; `forbidden` without the action `manage`.
@@ -333,7 +332,7 @@ impl Room {
         self.read(from, limit).await.map(Into::into)
     }
 
-    /// The same as [`Room::history`], with the attributes of each item.
+    /// Reads a piece of the room's log like [`Room::history`], with the attributes of each item.
     ///
     /// # Errors
     /// As [`Room::subscribe`].
@@ -403,7 +402,7 @@ impl Room {
         self.greeting().await.map(HelloOk::from)
     }
 
-    /// The same, with the fields that the released type lacks.
+    /// Like `connect`, with the fields that the released type lacks.
     pub(crate) async fn greeting(&self) -> Result<current::HelloOk, Error> {
         self.handle.connect().await
     }

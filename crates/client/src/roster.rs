@@ -9,10 +9,10 @@ use tokio::time::Instant;
 
 use crate::Presence;
 
-/// A new owner says nobody has left for 8 s, then how it is; one that has settled already says nothing. After
-/// this long it is asked.
+/// When to ask a new owner for its members. It reports no leaves for its first 8 s and then sends its list, but an owner that has
+/// already settled sends nothing.
 const SETTLE: Duration = Duration::from_secs(10);
-/// Between a count that is not what is known here, and the question who it is.
+/// The pause before asking for the members, after the server's count has differed from the known ones.
 const RECOUNT: Duration = Duration::from_secs(2);
 
 /// The members of a room, as far as this subscription was told.
@@ -20,13 +20,13 @@ const RECOUNT: Duration = Duration::from_secs(2);
 pub(crate) struct Roster {
     /// In the order of users and devices, each once.
     members: Arc<Vec<Member>>,
-    /// What the server counts; more than are known here in a room so large that it names nobody.
+    /// The server's count. It exceeds `members` in a room so large that the server names nobody.
     count: u64,
-    /// Whether who is not named has left. Not while a new owner gathers who is there.
+    /// Whether a member that the server omits has left. False while a new owner collects its members.
     settled: bool,
     /// The owner that was joined last.
     epoch: Option<Epoch>,
-    /// When the picture counts as settled though nobody says so, and is asked for.
+    /// When to treat the list as settled without word from the owner, and to request it.
     settle_at: Option<Instant>,
     ask_at: Option<Instant>,
 }
@@ -39,8 +39,8 @@ fn key(member: &Member) -> Key<'_> {
 }
 
 impl Roster {
-    /// The room was joined: who is there has to be asked. While this socket was away it heard of nobody who
-    /// left; of another owner not even the picture says so until it has settled.
+    /// Schedules a request for the members after a join, because the socket has missed the leaves while it was away. A new owner's
+    /// list shows those only once it has settled.
     pub(crate) fn joined(&mut self, epoch: Epoch, now: Instant) {
         let before = self.epoch.replace(epoch);
         self.settled = before.is_none_or(|before| before == epoch);
@@ -48,7 +48,7 @@ impl Roster {
         self.ask_at = None;
     }
 
-    /// Who came and went.
+    /// Applies a push of joins and leaves.
     pub(crate) fn pushed(&mut self, push: PresencePush, now: Instant) -> Option<Presence> {
         let PresencePush { joined, left, count, settled, members, .. } = push;
         let was_settled = self.settled;
@@ -76,7 +76,7 @@ impl Roster {
         self.told(news, is_news)
     }
 
-    /// The answer to the question who is there.
+    /// Applies the reply to a request for the members.
     pub(crate) fn answered(&mut self, picture: Vec<Member>) -> Presence {
         self.count = picture.len() as u64;
         let mut news = News::default();
@@ -84,12 +84,12 @@ impl Roster {
         self.event(news)
     }
 
-    /// The question is to be asked once more, after a moment.
+    /// Schedules another request for the members.
     pub(crate) fn ask_again(&mut self, now: Instant) {
         self.ask_at.get_or_insert(now + RECOUNT);
     }
 
-    /// Whether it is time to ask who is there.
+    /// Whether a request for the members is due.
     pub(crate) fn asks(&mut self, now: Instant) -> bool {
         let settles = self.settle_at.take_if(|at| *at <= now).is_some();
         self.settled |= settles;

@@ -34,7 +34,7 @@ pub struct SearchQuery {
     pub has_file: bool,
     /// The start of the period to search.
     pub from_time: Option<Timestamp>,
-    /// Its end.
+    /// The end of the period to search.
     pub to_time: Option<Timestamp>,
     /// Up to 8 JSON pointers to the texts within a message's data. Empty: `""` and `/text`.
     pub fields: Vec<String>,
@@ -50,12 +50,12 @@ impl SearchQuery {
         Self { text: text.into(), ..Self::default() }
     }
 
-    /// The same in one room.
+    /// Searches only this room.
     pub fn in_room(self, room: RoomName) -> Self {
         Self { room: Some(room), ..self }
     }
 
-    /// The same among the messages with files.
+    /// Finds only messages with files.
     pub fn having_file(self) -> Self {
         Self { has_file: true, ..self }
     }

@@ -179,7 +179,7 @@ mod tests {
         looks_before(None, from, waiting, heard)
     }
 
-    /// The same, where the server is asked something at that time.
+    /// Like `looks`, but the server is asked something at the given time.
     fn looks_before(
         asks: Option<u64>,
         from: u64,

@@ -19,7 +19,7 @@ use crate::{Error, LogItem, room};
 pub enum Event {
     /// Messages. Over all of a subscription's events: every offset once, in order, except after [`Event::Restored`].
     Items(Vec<Item>),
-    /// The same with the attributes of each item; only from [`Room::subscribe_log`](crate::Room::subscribe_log).
+    /// Items with their attributes, in the order of [`Event::Items`]. Only [`Room::subscribe_log`](crate::Room::subscribe_log) yields them.
     Log(Vec<LogItem>),
     /// Who came and went; only with [`SubscribeOptions::presence`](crate::SubscribeOptions::presence).
     Presence(Presence),

@@ -135,7 +135,7 @@ impl SummaryQuery {
         Self { user: Some(user), seen: false }
     }
 
-    /// The same with the members' read positions.
+    /// Asks for the members' read positions too.
     pub fn with_seen(self) -> Self {
         Self { seen: true, ..self }
     }
@@ -205,7 +205,7 @@ impl Room {
         self.watch_summary_with(SummaryQuery::default()).await
     }
 
-    /// The same for another user, or with the members' read positions.
+    /// Yields a summary like [`Room::watch_summary`], but for another user, or with the members' read positions.
     ///
     /// # Errors
     /// As [`Client::summary_with`].
@@ -231,8 +231,8 @@ impl Room {
         self.commit(crate::outbox::timeline::read_position(), offset).await
     }
 
-    /// The same for the replies to `root`, which have their own read position. The room's stays. Open windows learn of it only when they load again;
-    /// [`Window::mark_read`](crate::Window::mark_read) updates them at once.
+    /// Marks the replies to `root` as read, up to this offset. A thread has its own read position, so the room's stays. Open windows
+    /// learn of it only when they load again; [`Window::mark_read`](crate::Window::mark_read) updates them at once.
     ///
     /// # Errors
     /// As [`Room::commit`].
@@ -250,7 +250,7 @@ impl Client {
         self.summary_with(room, SummaryQuery::default()).await
     }
 
-    /// The same for another user, or with the members' read positions.
+    /// A room's last message and unread count for another user, or with the members' read positions.
     ///
     /// # Errors
     /// As [`Client::summary`]; `bad_request`: the cluster has no conversations yet.

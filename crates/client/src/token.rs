@@ -93,7 +93,7 @@ impl TokenSource {
         }
     }
 
-    /// The same source, whose fresh tokens are used only if `check` accepts them.
+    /// A copy of this source whose fresh tokens are used only if `check` accepts them.
     pub(crate) fn checked(&self, check: impl Fn(&str) -> Result<(), Error> + Send + Sync + 'static) -> Self {
         if !self.is_fresh() {
             return self.clone();

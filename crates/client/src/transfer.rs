@@ -40,7 +40,7 @@ pub struct Imported {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GrantSource {
-    /// Those that the exported room has now. If it is deleted, the export's without those that it revoked.
+    /// The grants that the exported room has now. If it is deleted, the export's grants without those that the room revoked.
     Current,
     /// The export's.
     Saved,

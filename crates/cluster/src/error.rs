@@ -185,7 +185,7 @@ pub enum StartError {
     /// The meta group's replica could not be started.
     #[error("the meta group cannot be started: {0}")]
     Meta(#[from] GroupError),
-    /// The same, because of what is on its disk.
+    /// The meta group's replica could not be started, because of what is on its disk.
     #[error("the replica of meta cannot be opened: {0}")]
     MetaReplica(#[from] OpenError),
     /// The transport to peers failed in a way that does not pass.

@@ -158,7 +158,7 @@ impl Meta {
         self.fresh_with_records(deadline).await.map(|(state, _)| state)
     }
 
-    /// The same, with the records from the same answer.
+    /// Like `fresh`, with the records from the same answer.
     ///
     /// # Errors
     /// What the last attempt before the deadline met.

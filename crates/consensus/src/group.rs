@@ -219,7 +219,7 @@ impl Group {
         self.confirm(ReadPolicy::ReadIndex.into())
     }
 
-    /// The same, but it sends nothing. It waits until a quorum has answered a heartbeat or an entry that is sent after the call.
+    /// Like `read_index`, but it sends nothing. It waits until a quorum has answered a heartbeat or an entry that is sent after the call.
     ///
     /// # Errors
     /// As [`Group::read_index`].

@@ -93,7 +93,7 @@ impl WriteRetry {
         }
     }
 
-    /// The same for work that blocks.
+    /// Like `retry`, for work that blocks.
     pub(crate) async fn retry_blocking<T: Send + 'static>(
         &self,
         action: &'static str,

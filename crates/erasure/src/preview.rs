@@ -37,7 +37,7 @@ pub struct Preview {
     pub settings: u64,
     /// Rooms whose app would get the event `erased`.
     pub app_rooms: u64,
-    /// Those of `rooms` that are deleted, and still kept. The other counts include their content.
+    /// How many of `rooms` are deleted, and still kept. The other counts include their content.
     pub deleted_rooms: u64,
     /// Deleted rooms that would be purged as a whole, because their app knows the user and cannot run there.
     pub purged_rooms: u64,

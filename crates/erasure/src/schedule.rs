@@ -62,12 +62,12 @@ impl Record {
         self.previous != Some(erasure.id)
     }
 
-    /// The same for the erasure that this node knows.
+    /// Whether the erasure that this node knows fulfils the record.
     pub(crate) fn seems_fulfilled(&self, node: &Node) -> Result<bool, OperateError> {
         Ok(record::get(node, &self.erasure.user)?.is_some_and(|erasure| self.is_fulfilled_by(&erasure)))
     }
 
-    /// The same for the erasure that meta's leader knows.
+    /// Whether the erasure that meta's leader knows fulfils the record.
     pub(crate) async fn is_fulfilled(&self, node: &Node) -> Result<bool, OperateError> {
         let latest = record::confirm(node, &self.erasure.user).await?;
         Ok(latest.is_some_and(|erasure| self.is_fulfilled_by(&erasure)))

@@ -35,7 +35,7 @@ impl Writer {
         Self::of(rows, records, has_lineage).map(Some)
     }
 
-    /// The same for records that were opened in these rows.
+    /// Like `open`, for records that were already opened in these rows.
     ///
     /// # Errors
     /// The rows could not be read.

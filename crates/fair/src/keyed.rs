@@ -56,7 +56,7 @@ impl<K: Hash + Eq> KeyedSemaphore<K> {
         acquired.expect("the semaphore is never closed")
     }
 
-    /// The same without waiting.
+    /// Takes permits of a key if they are free now.
     pub fn try_acquire(&self, key: K, permits: u32) -> Option<KeyedPermit> {
         self.semaphore(key).try_acquire_many_owned(permits.min(self.permits)).ok()
     }

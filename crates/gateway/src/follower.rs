@@ -38,7 +38,7 @@ enum State {
 /// How a join relates to the position before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Continuity {
-    /// The same life.
+    /// The join continues the position's life.
     Same,
     /// A new life, which has all items before the position.
     Restored,

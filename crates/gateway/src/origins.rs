@@ -29,8 +29,8 @@ pub(crate) struct Origins {
 }
 
 impl Origins {
-    /// Those of the setting. Where it is empty, those of this machine, or any where clients need a token: what a page
-    /// may do is then up to the token that it has.
+    /// The origins of the setting. If it is empty, this machine's are allowed, or any origin if clients need a token, because the token
+    /// then decides what a page may do.
     pub(crate) fn new(allowed: &[String], is_token_needed: bool) -> Self {
         for origin in allowed.iter().filter(|origin| *origin != ANY && origin.contains(ANY)) {
             tracing::warn!(

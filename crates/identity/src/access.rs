@@ -162,7 +162,7 @@ impl Access {
         }
     }
 
-    /// The same for tokens that another node has verified, so that [`Access::is_valid`] does not take a new key for a withdrawn one.
+    /// Waits for the keys of tokens that another node has verified, so that [`Access::is_valid`] does not take a new key for a withdrawn one.
     ///
     /// # Errors
     /// `unavailable`: a provider's keys cannot be fetched.

@@ -129,7 +129,7 @@ impl Tokens {
         }
     }
 
-    /// The same for a token that another node has verified. Returns whether this node can tell if the key is still published.
+    /// Like `find_key`, for a token that another node has verified. Returns whether this node can tell if the key is still published.
     pub(super) async fn find_key_of_verified(&self, token: &TokenRef) -> bool {
         let lacks = || self.verifier().lacks_key_of_verified(token);
         let Some(at) = lacks() else { return true };

@@ -34,7 +34,7 @@ const CODE_MAX: u64 = 512 << 10;
 const VERSIONS_MAX: usize = 10;
 /// Apps of a cluster that run.
 const APPS_MAX: usize = 256;
-/// The same with those that were removed, whose last version number is kept.
+/// Names of apps, including removed ones, whose last version number is kept.
 const NAMES_MAX: usize = 4 * APPS_MAX;
 /// Bytes of all code that is kept. Every node has it in memory.
 const BYTES_MAX: u64 = 16 << 20;

@@ -196,7 +196,7 @@ pub enum Refusal {
     /// An invitation is good for one machine.
     #[error("it was used before: `roomkeeper cert invite` writes another one")]
     InvitationUsed,
-    /// Those that were used are remembered until they expire.
+    /// The cluster remembers too many used invitations, each until it expires.
     #[error("{INVITATIONS_MAX} invitations were used that have not expired: wait until some have")]
     TooManyInvitations,
     /// Nobody has asked the new node which formats it reads.

@@ -35,7 +35,7 @@ impl fmt::Debug for ProofKey {
 pub struct NewProofKey {
     /// The new key.
     pub key: ProofKey,
-    /// Also if there is one.
+    /// Whether to add the key even if the cluster has one.
     pub replaces: bool,
 }
 

@@ -30,7 +30,7 @@ pub struct ShardRecord {
     pub version: PlanVersion,
     /// Where it is moving, if it is.
     pub plan: Option<Plan>,
-    /// Those of its replicas that are lost: they are never wanted again.
+    /// The shard's replicas that are lost: they are never wanted again.
     pub lost: BTreeSet<ReplicaId>,
     /// Its group is a new one that has had no owner yet, since the former one lost its majority for good.
     pub recovery: Option<Recovery>,
@@ -74,8 +74,8 @@ impl ShardRecord {
     }
 }
 
-/// Those of a group's replicas that vote: an odd number of them, in order of preference. With two replicas one votes
-/// and the other learns: two voters would fail twice as often as one.
+/// The replicas of a group that vote: an odd number of them, in order of preference. With two replicas one votes and the other learns:
+/// two voters would fail twice as often as one.
 pub fn voters<T>(replicas: &[T]) -> &[T] {
     let count = replicas.len();
     let odd = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };

@@ -135,7 +135,7 @@ impl FileStore {
         self.get_sized(object, key, position, PIECE_BYTES_MAX).await
     }
 
-    /// The same for a piece of at most `bytes_max`. A small one does not wait behind large ones.
+    /// Reads a whole piece of at most `bytes_max`. A small one does not wait behind large ones.
     ///
     /// # Errors
     /// As [`Self::get`].

@@ -47,7 +47,7 @@ impl Deadline {
         Self { owner, reply: owner + config.command_timeout }
     }
 
-    /// The same, but not after `end`.
+    /// Moves the deadline to `end`, if that is earlier.
     #[must_use]
     pub fn capped(self, end: Instant) -> Self {
         Self { owner: self.owner.min(end), reply: self.reply.min(end) }
@@ -235,7 +235,7 @@ impl Rooms {
         self.read_queue_of(self.router.find(room).await.shard, deadline).await
     }
 
-    /// The same for a shard.
+    /// Like `read_queue`, for a shard.
     pub async fn read_queue_of(&self, shard: ShardId, deadline: Deadline) -> Option<Arc<Queue>> {
         let owner = match self.host.wait_route(shard, None, deadline.owner).await {
             Route::Owned(_) => self.host.identity().node,

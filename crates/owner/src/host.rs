@@ -119,8 +119,7 @@ pub trait Host: Send + Sync + 'static {
     /// Where the shard is served, as far as this node knows now.
     fn route(&self, shard: ShardId) -> Route;
 
-    /// The same, but waits until `deadline` while there is no owner, or only one whose epoch is not above
-    /// `stale`.
+    /// Like `route`, but waits until `deadline` while there is no owner, or only one whose epoch is not above `stale`.
     fn wait_route(&self, shard: ShardId, stale: Option<Epoch>, deadline: Instant) -> BoxFuture<'_, Route>;
 
     /// A hint from another node; taken if its epoch is higher than what is known.
@@ -235,7 +234,7 @@ pub trait Ownership: Send + Sync + 'static {
     /// A view that holds everything acked before the call.
     fn read(&self) -> BoxFuture<'_, Result<View, SubmitError>>;
 
-    /// The same, but it may wait for the shard's next heartbeat.
+    /// Like `read`, but it may wait for the shard's next heartbeat.
     fn read_lazily(&self) -> BoxFuture<'_, Result<View, SubmitError>> {
         self.read()
     }
@@ -243,7 +242,7 @@ pub trait Ownership: Send + Sync + 'static {
     /// A view of what is applied here, without a check.
     fn view(&self) -> View;
 
-    /// The same for reading many rows once: its reads evict nothing from the store's cache.
+    /// A view for reading many rows once: its reads evict nothing from the store's cache.
     fn uncached_view(&self) -> View {
         self.view()
     }

@@ -185,7 +185,7 @@ impl Rooms {
         wire::encode(reports).take_until(self.stop.clone().cancelled_owned()).boxed()
     }
 
-    /// The same for this node's own lines.
+    /// Like `report_summaries`, for this node's own lines.
     pub fn report_own_summaries(
         &self,
         owned: Owned,
@@ -261,7 +261,7 @@ impl Rooms {
         self.read_rows_as(None, read).await
     }
 
-    /// The same in a user's turn.
+    /// Reads rows where blocking is allowed, in a user's turn.
     pub(crate) async fn read_rows_for<T: Send + 'static>(
         &self,
         user: &UserId,

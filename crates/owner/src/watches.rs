@@ -92,7 +92,7 @@ impl Watches {
         self.add(view, most, charge, false)
     }
 
-    /// The same for a summary that needs no upstream.
+    /// Like `begin`, for a summary that needs no upstream.
     pub fn begin_line(&self, view: &Arc<ViewId>, most: usize, charge: Option<Charge>) -> Option<Attempt> {
         self.add(view, most, charge, true)
     }
@@ -134,7 +134,7 @@ impl Watches {
         drop(former);
     }
 
-    /// The same for a summary that needs no upstream.
+    /// Like `hold`, for a summary that needs no upstream.
     pub fn hold_line(&self, view: &ViewId, line: Box<dyn Line>) {
         let former = match self.0.lock().views.get_mut(view) {
             Some(watch) => watch.line.replace(line),

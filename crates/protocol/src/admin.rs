@@ -157,7 +157,7 @@ impl Gap {
         Self { kind, text: text.into(), remedy: remedy.into(), is_deliberate: false }
     }
 
-    /// The same gap, chosen by the operator.
+    /// Marks the gap as chosen by the operator.
     #[must_use]
     pub fn deliberate(self) -> Self {
         Self { is_deliberate: true, ..self }

@@ -357,17 +357,17 @@ fn check_from(from: From) -> Result<(), Error> {
     }
 }
 
-/// The same error, said of one message of a publish.
+/// Attributes an error to one message of a publish.
 pub(crate) fn in_message(index: usize, error: Error) -> Error {
     within(&format!("messages[{index}]"), error)
 }
 
-/// The same error, said of one room of a heartbeat.
+/// Attributes an error to one room of a heartbeat.
 pub(crate) fn in_room(room: &str, error: Error) -> Error {
     within(&format!("rooms.{room}"), error)
 }
 
-/// The same error, said of a part of the command.
+/// Attributes an error to a part of the command.
 pub(crate) fn within(part: &str, error: Error) -> Error {
     Error { message: format!("{part}.{}", error.message), ..error }
 }

@@ -65,7 +65,7 @@ impl Connector {
     }
 }
 
-/// The same address for a socket: `ws://` for `http://`, `wss://` for `https://`.
+/// Turns a client URL into a socket's: `ws://` for `http://`, `wss://` for `https://`.
 #[must_use]
 pub fn socket_url(url: &str) -> String {
     match url.strip_prefix("http") {

@@ -36,7 +36,7 @@ impl RoomHash {
         Self(*hash(head, &[], &[]).as_bytes())
     }
 
-    /// The same before format 7.
+    /// The hash after `item` was appended, before format 7.
     ///
     /// BLAKE3 of, numbers big-endian:
     ///

@@ -13,13 +13,13 @@ pub(crate) const KILL_AFTER: Duration = Duration::from_millis(250);
 /// An app must load within this time before it is deployed, not counting the removal of its types. Ordinary apps need a thirtieth,
 /// because CPU time varies too: a busy virtual machine can run at a third of its speed for seconds.
 pub(crate) const TRIAL_LOAD_MAX: Duration = Duration::from_secs(1);
-/// The same for a deployed version, which must keep loading on a slower node.
+/// A deployed version must load within this time. It is longer, because the version must keep loading on a slower node.
 pub(crate) const LOAD_MAX: Duration = Duration::from_secs(3);
 /// The node kills the worker after this time at one load.
 pub(crate) const KILL_LOAD_AFTER: Duration = Duration::from_secs(5);
 /// What each further event adds to the time of its publish.
 const PER_EVENT: Duration = Duration::from_millis(2);
-/// The same in development, where each event loads the app again.
+/// What each further event adds in development, where each event loads the app again.
 const PER_FRESH_EVENT: Duration = Duration::from_millis(20);
 /// How far [`time_used`] may be ahead.
 const PRECISION: Duration = Duration::from_millis(1);

@@ -72,7 +72,7 @@ impl Query {
         Ok(query)
     }
 
-    /// The same for a search that finds only messages with files. That is selective by itself, so it needs no term.
+    /// Like `parse`, for a search that finds only messages with files. That is selective by itself, so it needs no term.
     ///
     /// # Errors
     /// A field is malformed.

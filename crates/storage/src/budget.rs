@@ -16,7 +16,7 @@ const DERIVED_THREADS_MAX: usize = 16;
 const MEMTABLE_BYTES_MAX: usize = 128 << 20;
 /// It exceeds its default only up to this part of the disk, so that the reserve, a hundredth, holds two.
 const MEMTABLE_DISK_PART: u64 = 200;
-/// And only up to this part of the free space, because a larger write-ahead file and ballast must fit.
+/// A memtable exceeds its default only up to this part of the free space, because a larger write-ahead file and ballast must fit.
 const MEMTABLE_FREE_PART: u64 = 16;
 
 /// What a node's two databases may use together.
@@ -41,8 +41,7 @@ impl StorageBudget {
         Self::derive(memory.unwrap_or(0) / nodes as u64, cores / nodes)
     }
 
-    /// The same, with too little memory for the memtables to grow, and the ballast and the write-ahead files with them. For nodes that
-    /// share a disk.
+    /// Lowers the memory so that the memtables do not grow, nor the ballast and the write-ahead files with them. For nodes that share a disk.
     #[must_use]
     pub fn with_default_memtables(self) -> Self {
         let memory_bytes_max = 8 * LogOptions::default().write_buffer_bytes as u64;

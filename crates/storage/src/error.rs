@@ -100,7 +100,7 @@ impl Error {
         }
     }
 
-    /// The same of a read.
+    /// Like `rocks`, for a read.
     pub(crate) fn reading(action: &'static str) -> impl FnOnce(rocksdb::Error) -> Self {
         move |error| match error.kind() {
             rocksdb::ErrorKind::Incomplete => Self::NotInMemory,

@@ -99,7 +99,7 @@ impl Event {
         Self { kind, shard: None, epoch: None, from: None, to: None, reason, duration: None }
     }
 
-    /// The same, about a shard in an epoch.
+    /// An event of this kind about a shard in an epoch.
     pub fn of(kind: EventKind, shard: ShardId, epoch: Epoch, reason: impl Into<String>) -> Self {
         Self { shard: Some(shard), epoch: Some(epoch), ..Self::new(kind, reason) }
     }

@@ -71,7 +71,7 @@ impl<T: Send + Sync + 'static> Watched<T> {
         Self::of(read(&paths), paths, parse)
     }
 
-    /// The same for files that were read already.
+    /// Like `read`, for files that were read already.
     pub(crate) fn of(
         files: Result<Vec<File>, FileError>,
         paths: Vec<PathBuf>,

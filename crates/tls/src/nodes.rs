@@ -49,7 +49,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// Those of nodes, which show a certificate.
+    /// The protocols of nodes, which show a certificate.
     const OF_NODES: [Self; 4] = [Self::Peer, Self::Ping, Self::Relay, Self::Renew];
 
     fn name(self) -> &'static [u8] {

@@ -39,7 +39,7 @@ impl Default for Roots {
 }
 
 impl Roots {
-    /// Those in a PEM file, and no others.
+    /// Trusts the authorities in a PEM file, and no others.
     ///
     /// # Errors
     /// It cannot be read, or has no certificate.
@@ -47,7 +47,7 @@ impl Roots {
         Self::parse(file, File::read(file)?.bytes)
     }
 
-    /// Those in PEM text that was taken from the file `origin`, and no others.
+    /// Trusts the authorities in PEM text that was taken from the file `origin`, and no others.
     ///
     /// # Errors
     /// It has no certificate.
@@ -114,7 +114,7 @@ impl Roots {
         )
     }
 
-    /// The same for HTTP clients that are built on rustls.
+    /// The TLS configuration with these authorities, for HTTP clients that are built on rustls.
     #[must_use]
     pub fn client_config(&self) -> ClientConfig {
         self.config.as_ref().clone()

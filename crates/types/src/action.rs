@@ -86,7 +86,7 @@ impl Actions {
     /// All of them.
     pub const ALL: Self = Self((1 << Action::ALL.len()) - 1);
 
-    /// Those of a grant that names none: `publish`, `subscribe`, `history` and `presence`.
+    /// The actions of a grant that names none: `publish`, `subscribe`, `history` and `presence`.
     pub const MEMBER: Self = Self(
         Action::Publish.bit() | Action::Subscribe.bit() | Action::History.bit() | Action::Presence.bit(),
     );
@@ -109,7 +109,7 @@ impl Actions {
         self.0 & action.bit() != 0
     }
 
-    /// Those of either set.
+    /// The actions of either set.
     #[must_use]
     pub const fn and(self, other: Self) -> Self {
         Self(self.0 | other.0)

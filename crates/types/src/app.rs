@@ -198,7 +198,7 @@ pub struct AppLimits {
     pub event_bytes: u32,
     /// Maximum number of rows written by one event; the same maximum applies to messages sent and to events told.
     pub event_parts: u32,
-    /// The same of all events of one publish, and of the upgrade before them.
+    /// Like `event_bytes`, for all events of one publish together, and the upgrade before them.
     pub publish_bytes: u32,
     /// Bytes of all that an app keeps in one room: rows with their keys, and events told that are not delivered yet.
     pub room_bytes: u64,

@@ -140,7 +140,7 @@ impl Attributes {
         Self { kind, user: Some(user), actions, ..Self::default() }
     }
 
-    /// The same message as a step of a stream. A part becomes quiet, so that older clients count the stream once.
+    /// Makes the message a step of a stream. A part becomes quiet, so that older clients count the stream once.
     #[must_use]
     pub fn in_stream(mut self, step: Option<StreamStep>) -> Self {
         self.stream = step;
@@ -148,28 +148,28 @@ impl Attributes {
         self
     }
 
-    /// The same step with its [index](Self::part_index). Only a part or an end has one.
+    /// Sets the step's [index](Self::part_index). Only a part or an end has one.
     #[must_use]
     pub fn at_part_index(mut self, index: Option<u32>) -> Self {
         self.part_index = index.filter(|_| self.is_part());
         self
     }
 
-    /// The same message with these mentions. Empty ones count as none, and repeated users once.
+    /// Sets the mentions. Empty ones count as none, and repeated users once.
     #[must_use]
     pub fn mentioning(mut self, mentions: Option<Mentions>) -> Self {
         self.mentions = mentions.filter(|mentions| !mentions.is_empty()).map(Mentions::merged);
         self
     }
 
-    /// The same message with this value of [`in_thread`](Self::in_thread).
+    /// Sets [`in_thread`](Self::in_thread).
     #[must_use]
     pub fn staying_in_thread(mut self, in_thread: bool) -> Self {
         self.in_thread = in_thread;
         self
     }
 
-    /// The same message with these files. An empty list counts as none.
+    /// Sets the files. An empty list counts as none.
     #[must_use]
     pub fn with_files(mut self, files: Vec<Attachment>) -> Self {
         self.files = (!files.is_empty()).then_some(files);

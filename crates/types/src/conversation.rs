@@ -45,7 +45,7 @@ impl Mentions {
         self.users.iter().map(|user| size_of::<UserId>() + user.as_str().len()).sum()
     }
 
-    /// The same with each user once, at its first place.
+    /// Keeps each user once, at its first place.
     pub(crate) fn merged(mut self) -> Self {
         let mut seen = BTreeSet::new();
         self.users.retain(|user| seen.insert(user.clone()));

@@ -135,7 +135,7 @@ fn is_directory(name: &str) -> bool {
     matches!(name, "." | "..")
 }
 
-/// Also true for line separators, and for the characters that can make `gnp.exe` read as `exe.png`.
+/// True for control characters, line separators, and the characters that can make `gnp.exe` read as `exe.png`.
 fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

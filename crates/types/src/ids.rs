@@ -259,7 +259,7 @@ impl LifeId {
 impl FromStr for LifeId {
     type Err = ParseIdError;
 
-    /// Also reads a [`Lineage`](crate::Lineage), because clients take lives from event ids and from Centrifuge's epochs.
+    /// Reads a life's id, or a [`Lineage`](crate::Lineage), because clients take lives from event ids and from Centrifuge's epochs.
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
         text.parse().map(|lineage: crate::Lineage| lineage.life())
     }

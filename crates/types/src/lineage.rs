@@ -14,7 +14,7 @@ pub const LINEAGE_MAX: usize = 32;
 /// An earlier life that shares the start of a room's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ancestor {
-    /// That life.
+    /// The earlier life.
     pub life: LifeId,
     /// Both have the same items below this offset.
     pub next: Offset,
@@ -55,7 +55,7 @@ impl Life {
         Lineage::from(former).fork(self)
     }
 
-    /// The same for a life of which only the id is known.
+    /// Like `continues`, for a life of which only the id is known.
     #[must_use]
     pub fn shares_with(&self, life: LifeId) -> Option<Offset> {
         Lineage::from(life).fork(self)

@@ -78,13 +78,13 @@ fn time_of(id: MessageId) -> Option<Timestamp> {
 /// How many messages of a room are new for one user.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct UnreadCounts {
-    /// Those outside threads.
+    /// New messages outside threads.
     pub unread: u64,
-    /// Those that mention the user, also in threads.
+    /// New messages that mention the user, also in threads.
     pub mentions: u64,
-    /// Those outside threads that reply to the user without a mention.
+    /// New messages outside threads that reply to the user without a mention.
     pub replies: u64,
-    /// Those in threads that concern the user.
+    /// New messages in threads that concern the user.
     pub thread_unread: u64,
     /// The mentions among those.
     pub thread_mentions: u64,

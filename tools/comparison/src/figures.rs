@@ -77,9 +77,9 @@ pub(crate) enum Figure {
     /// The time to the first page for a common and an absent word, before any filter exists.
     ColdCommonMillis,
     ColdAbsentMillis,
-    /// The same for the absent word, after all nodes were killed and started again.
+    /// The time to the first page for the absent word, after all nodes were killed and started again.
     RestartedAbsentMillis,
-    /// The same with all filters, and also for a rare word.
+    /// The time to the first page with all filters, for a common, an absent and a rare word.
     CommonMillis,
     RareMillis,
     AbsentMillis,

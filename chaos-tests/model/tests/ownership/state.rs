@@ -132,7 +132,7 @@ pub(crate) enum Wrong {
     TwoOwners,
     /// What was sent after an ack of a later epoch had arrived was acked in an earlier one.
     LateAck,
-    /// The same of a read.
+    /// A read that began after an ack of a later epoch had arrived was answered in an earlier epoch.
     LateRead,
     /// A read missed what its client had been told is stored.
     StaleRead,

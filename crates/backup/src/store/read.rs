@@ -144,7 +144,7 @@ impl Repository {
         self.some_chunks(index, 0..index.chunks.len())
     }
 
-    /// The same for a range of the index's chunks.
+    /// The checked chunks in a range of an index, in order.
     pub(crate) fn some_chunks<'a>(
         &'a self,
         index: &'a Index,

@@ -123,7 +123,7 @@ impl LogFile {
         self.nicks.get(self.lines.get(number as usize)?.nick)
     }
 
-    /// The same log, all lines of which are sent by this user.
+    /// Makes this user the sender of all lines.
     pub(super) fn sent_by(self, sender: Option<UserId>) -> Self {
         Self { sender, ..self }
     }

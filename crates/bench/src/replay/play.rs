@@ -117,7 +117,7 @@ impl<'a> Nicks<'a> {
         Self { client, room, limit: limit.max(1), join: false, open: HashMap::new(), clock: 0 }
     }
 
-    /// The same, who all join the room when they first speak.
+    /// Makes every speaker join the room when it first speaks.
     pub(super) fn that_join(self) -> Self {
         Self { join: true, ..self }
     }

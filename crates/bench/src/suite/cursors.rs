@@ -161,7 +161,7 @@ impl Rooms {
         Ok(numbers::rate(made, begun.elapsed()))
     }
 
-    /// The same until the span is over; how many per second within it.
+    /// Makes these commits in every room until the span is over. Returns the commits per second within the span.
     async fn commit_for<I>(&self, span: Span, jobs: impl Fn() -> I) -> Result<u64>
     where
         I: Iterator<Item = Job> + Send + 'static,

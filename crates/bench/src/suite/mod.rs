@@ -189,7 +189,7 @@ impl Bench {
         self.room_of(&self.client, n)
     }
 
-    /// The same of another client.
+    /// The n-th room, modulo their number, on another client.
     fn room_of(&self, client: &Client, n: usize) -> Room {
         client.room(self.names[n % self.names.len()].clone())
     }

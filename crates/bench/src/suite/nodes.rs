@@ -75,7 +75,7 @@ impl Nodes {
         .await
     }
 
-    /// The same, once all that they have applied is on disk.
+    /// The nodes' figures, once all that they have applied is on disk.
     ///
     /// # Errors
     /// As of [`Nodes::read`]; something writes all the time.

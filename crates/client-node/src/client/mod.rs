@@ -110,7 +110,7 @@ pub(crate) struct PublishLoad<'r> {
 }
 
 impl Claim {
-    /// The same for a command with such a reply.
+    /// Sets the size of the command's reply.
     pub(crate) fn with_reply(mut self, reply: ReplySize) -> Self {
         self.is_long = reply != ReplySize::Short;
         if reply == ReplySize::Page {
@@ -219,7 +219,7 @@ pub struct Client {
     pub(crate) is_bound: bool,
     /// Cancelled when this node ends the connection, which then takes no more commands and calls [`Client::close`].
     pub(crate) stop: CancellationToken,
-    /// Those of the moment when it connected: the client is told them only once, so a reload must not change them.
+    /// The limits of the moment when it connected: the client is told them only once, so a reload must not change them.
     limits: Limits,
     sends_heartbeats: AtomicBool,
     is_in_background: AtomicBool,

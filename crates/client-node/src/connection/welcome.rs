@@ -10,7 +10,8 @@ use crate::client::Client;
 /// Shortest and longest time between a client's heartbeats, milliseconds. A client waits 8 s for the reply, and must leave a frozen node
 /// within 15 s.
 pub const HEARTBEAT_MS: [u32; 2] = [6_500, 7_000];
-/// The same for a client in the background. The HTTP fallback ends a connection after 30 s without a request.
+/// Shortest and longest time between the heartbeats of a client in the background, milliseconds. The HTTP fallback ends a connection
+/// after 30 s without a request.
 pub const BACKGROUND_HEARTBEAT_MS: [u32; 2] = [20_000, 25_000];
 
 const FEATURES: [&str; 11] = [

@@ -63,7 +63,7 @@ impl Upload {
         state_in(self.run(Step::Status(self.id)).await?)
     }
 
-    /// The same for a client that wants to go on at `offset`.
+    /// The upload's state, for a client that wants to continue at `offset`.
     ///
     /// # Errors
     /// Also `conflict`: it has more or fewer bytes.

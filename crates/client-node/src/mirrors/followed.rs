@@ -106,7 +106,7 @@ impl Followed {
         self.follower.change(|rooms| rooms.end_membership(self.following.feed, self.join))
     }
 
-    /// The same, but waits until the owner knows that. The next owner never hears of the member.
+    /// Takes the client out of presence, and waits until the owner knows that. The next owner never hears of the member.
     pub(crate) async fn leave(&self) {
         let is_live = matches!(**self.following.status.load(), Status::Live { .. });
         if self.end_membership() && is_live {

@@ -129,7 +129,7 @@ pub(super) async fn admit_line(
     Ok(queue.has_spare_slots())
 }
 
-/// Otherwise clients that gave up and reconnected would keep the queue full.
+/// Fails if the client has gone. Clients that gave up and reconnected would otherwise keep the queue full.
 fn check_still_wanted(client: &Client, responder: &Responder) -> Result<(), Error> {
     let is_abandoned = client.is_gone() && responder.taken().elapsed() > HOLD_UP_MAX;
     if is_abandoned { Err(errors::timed_out()) } else { Ok(()) }

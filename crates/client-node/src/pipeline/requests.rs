@@ -140,7 +140,7 @@ impl Pipeline {
         unanswered
     }
 
-    /// Also returns when the upstream is over. Publishes in flight meet their deadlines meanwhile.
+    /// Waits for the answer, or until the upstream is over. Publishes in flight meet their deadlines meanwhile.
     async fn await_answer(&mut self, answered: CancellationToken) {
         while !answered.is_cancelled() && !self.is_over() {
             self.submit(Box::pin(answered.clone().cancelled_owned())).await;

@@ -118,7 +118,7 @@ pub(super) struct Lines {
     /// Set if the room has changed since `queued` was filled. That concerns the inboxes, and joined lines whose users had not read
     /// everything below this offset.
     stale_below: Option<Offset>,
-    /// The same for the members' cursors. That concerns the lines with the argument `seen`.
+    /// Set if the members' cursors have changed since `queued` was filled. That concerns the lines with the argument `seen`.
     is_seen_stale: bool,
     paused_until: Option<Instant>,
     hasher: RandomState,
@@ -319,7 +319,7 @@ impl Lines {
         }
     }
 
-    /// The same for a report that may be outdated. The line shows nothing before its next round.
+    /// Applies an answer of a report that may be outdated. The line shows nothing before its next round.
     pub(super) fn answer_late(&mut self, answer: Answer) {
         if let Some(id) = self.note_answer(answer) {
             self.hurry(&id);

@@ -90,14 +90,14 @@ impl NewFile {
         Self { attachment, on_progress: Arc::new(|_: u64| {}), source, is_original: false, scan: None }
     }
 
-    /// The same with this media type, for example `image/png`. Parameters such as `charset` are dropped.
+    /// Sets the media type, for example `image/png`. Parameters such as `charset` are dropped.
     pub fn with_media_type(mut self, media_type: &str) -> Self {
         let essence = media_type.split_once(';').map_or(media_type, |(essence, _)| essence);
         self.attachment.media_type = essence.trim().to_ascii_lowercase();
         self
     }
 
-    /// The same, sent byte for byte: a photo keeps its location.
+    /// Sends the file byte for byte, so a photo keeps its location.
     pub fn original(self) -> Self {
         Self { is_original: true, ..self }
     }

@@ -79,7 +79,8 @@ pub(super) async fn send_file(
     Ok(())
 }
 
-/// Also if the offset was wrong, the room has dropped the upload, or the token has expired.
+/// Whether the upload can continue after this error. It also can if the offset was wrong, the room has dropped the upload, or the token
+/// has expired.
 fn may_resume(error: &Error) -> bool {
     error.is_retryable()
         || matches!(error.code(), Some(ErrorCode::Conflict | ErrorCode::NotFound | ErrorCode::Unauthorized))

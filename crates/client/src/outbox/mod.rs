@@ -87,7 +87,7 @@ impl Outbox {
         Self::start(client, folder.into(), false).await
     }
 
-    /// The same, but timelines keep messages that are older than their room's `retain_ms`.
+    /// Opens the outbox like [`Outbox::open`], but its timelines keep messages that are older than their room's `retain_ms`.
     ///
     /// # Errors
     /// As [`Outbox::open`].

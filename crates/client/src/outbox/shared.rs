@@ -25,7 +25,7 @@ const BYTES_MAX: usize = 256 << 20;
 pub(super) enum Kind {
     /// In the life of the room that its timeline shows.
     New,
-    /// The same, with those that still wait for the room, or not at all.
+    /// Like `New`, but in one batch with the messages that still wait for the room: all are stored, or none.
     Together,
 }
 

@@ -124,7 +124,7 @@ const _: fn(Command, Reply, CommandKind, Push) = |command, reply, kind, push| {
     | Push::Redirect(_)) = push;
 };
 
-/// The same for the SDK's own types.
+/// The SDK's own types keep their released shapes too.
 const _: fn(TimelineView, Entry, OutboxView, Unsent, RoomInfo, SubscribeOptions) =
     |timeline, entry, outbox, unsent, info, options| {
         let TimelineView { status: _, entries: _, unread: _, has_older: _, owner: _ } = timeline;

@@ -80,7 +80,7 @@ pub struct StageTimes {
 }
 
 impl Node {
-    /// The same as in [`Node::counts`], but cheap.
+    /// The times of the write stages, as in [`Node::counts`], but cheap to get.
     #[must_use]
     pub fn stage_times(&self) -> StageTimes {
         self.shared.stage_times()

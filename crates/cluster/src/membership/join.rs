@@ -1,5 +1,5 @@
-//! Asking a cluster by addresses alone: a node without an identity is given one, and one that starts is told what has
-//! become of it.
+//! Requests that a node sends to seed addresses before it runs. A new node joins and gets its identity. A restarting node
+//! learns whether it is still a member.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::membership::releases::{OLDEST_SERVED, check_releases, read_version};
 use crate::peer::message::{Answer, JoinRequest, Request};
 use crate::peer::payload::Version;
 
-/// A seed sends a joiner on to meta's leader, which may have changed by then. More hops mean that nobody knows.
+/// The most redirects to follow from a seed to meta's leader, which may change meanwhile.
 const HOPS_MAX: usize = 4;
 /// Longer than the leader takes to dial this node back and to commit.
 const JOIN_ATTEMPT: Duration = Duration::from_secs(5);
@@ -26,33 +26,33 @@ const WHO_TIMEOUT: Duration = Duration::from_secs(1);
 /// The answer of a node without an identity. The first of the initial peers compares it, so it must not change.
 pub(crate) const JOINING: &str = "this node is joining a cluster itself";
 
-/// Where and how to ask.
+/// The nodes to ask, and the credentials for them.
 pub(crate) struct Seeds<'a> {
     /// Peer addresses.
     pub(crate) addresses: &'a [String],
-    /// This node's own, which is not asked.
+    /// This node's peer address, which is skipped among the seeds.
     pub(crate) own: &'a str,
     pub(crate) credentials: &'a Credentials,
 }
 
-/// What a joiner is given.
+/// The cluster's answer to an accepted join.
 #[derive(Debug)]
 pub(crate) struct Grant {
     pub(crate) joined: Joined,
-    /// The cluster's.
+    /// The cluster's storage format.
     pub(crate) format: Format,
-    /// Where the other nodes are.
+    /// The other nodes' peer addresses.
     pub(crate) peers: Vec<(NodeId, String)>,
 }
 
-/// What other nodes say of one that starts.
+/// A restarting node's membership, according to the other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Membership {
-    /// Nothing new.
+    /// No node reported a change.
     Unchanged,
-    /// Its replica of meta was lost, or its group was given up. This one takes its place.
+    /// The node's replica of meta was lost, or its group was given up. The replica `meta` replaces it.
     Renewed { meta: ReplicaId, peers: Vec<(NodeId, String)> },
-    /// It was removed from the cluster.
+    /// The node was removed from the cluster.
     Removed,
 }
 
@@ -82,8 +82,8 @@ impl Seeds<'_> {
         self.addresses.iter().map(String::as_str).filter(|address| *address != self.own)
     }
 
-    /// Asks the seeds in turn, and again, until one lets this node in. With a `client_url`, clients must reach this process
-    /// there.
+    /// Asks the seeds repeatedly until the cluster admits this node, for at most `within`. With a `client_url`, another node first
+    /// checks that this URL leads to this process.
     ///
     /// # Errors
     /// [`StartError::JoinRefused`], [`StartError::TooOld`], [`StartError::PeerTooOld`] or [`StartError::JoinTimeout`].
@@ -131,7 +131,7 @@ impl Seeds<'_> {
         Err(StartError::JoinTimeout { waited: within, last })
     }
 
-    /// Asks the seeds in turn, each time on to meta's leader, until one answers.
+    /// Sends a request to meta's leader, trying each seed in turn until one leads there.
     async fn ask_leader(&self, request: &Bytes) -> Result<Answer, Setback> {
         let mut reasons = Vec::new();
         for seed in self.others() {
@@ -146,11 +146,11 @@ impl Seeds<'_> {
                 "{own}, the address that this node advertises (advertise.peer), is the only seed"
             ));
         }
-        // All of them: a seed that is joining itself knows nothing, and another one says what is wrong.
+        // Report every seed's reason: a seed that is still joining has no useful one.
         Err(Setback::Later(reasons.join("; ")))
     }
 
-    /// Asks meta's leader for what makes it send clients to this node, if they reach it by this URL.
+    /// Sends meta's leader a request that advertises this node to clients, after checking that `client_url` leads here.
     async fn ask_to_advertise(&self, client_url: Option<&str>, request: &Bytes) -> Result<Answer, Setback> {
         if let Some(url) = client_url {
             self.check_client_url(url).await?;
@@ -174,12 +174,12 @@ impl Seeds<'_> {
         asked
     }
 
-    /// Asks a seed, and whomever it names as the leader.
+    /// Sends a request to a seed, and follows its redirects to meta's leader.
     async fn follow(&self, seed: &str, request: &Bytes) -> Result<Answer, Setback> {
         let mut address = seed.to_owned();
         for _ in 0..HOPS_MAX {
             match self.ask(&address, request.clone(), JOIN_ATTEMPT).await? {
-                // The seed is about to found the cluster: nodes are started together.
+                // Nodes are started together, so the seed may be about to found the cluster.
                 Answer::Refused(Refusal::NotFounded) => {
                     return Err(Setback::Later(Refusal::NotFounded.to_string()));
                 }
@@ -194,7 +194,7 @@ impl Seeds<'_> {
         Err(Setback::Later(format!("still not at meta's leader after {HOPS_MAX} hops")))
     }
 
-    /// The clusters that the seeds are in, as far as they answer now.
+    /// The cluster of each seed that answers now.
     pub(crate) async fn clusters(&self) -> Vec<ClusterId> {
         let who = Request::WhoAreYou.encode();
         let answers = join_all(self.others().map(|seed| self.ask(seed, who.clone(), WHO_TIMEOUT))).await;
@@ -205,7 +205,7 @@ impl Seeds<'_> {
         answers.into_iter().filter_map(cluster).collect()
     }
 
-    /// Asks until one seed is a member of a cluster, or all wait to join one.
+    /// Returns true once all seeds are waiting to join a cluster, and false as soon as one is a member.
     pub(crate) async fn are_all_empty(&self, within: Duration) -> Result<bool, StartError> {
         let begun = Instant::now();
         let mut backoff = PATIENT_BACKOFF;
@@ -234,7 +234,7 @@ impl Seeds<'_> {
         }
     }
 
-    /// What anybody at these addresses, or a seed, says of the node and its replica of meta.
+    /// Asks the seeds and these addresses whether the node was removed, or its replica of meta replaced.
     pub(crate) async fn membership(
         &self,
         node: NodeId,
@@ -256,7 +256,7 @@ impl Seeds<'_> {
         said.max_by_key(Membership::weight).unwrap_or(Membership::Unchanged)
     }
 
-    /// The versions of the seeds and of the nodes at these addresses, as far as they answer now.
+    /// The version of each seed and each of these addresses that answers now.
     pub(crate) async fn versions(&self, mut addresses: BTreeSet<String>) -> Vec<(String, Version)> {
         addresses.extend(self.others().map(str::to_owned));
         addresses.remove(self.own);

@@ -183,7 +183,7 @@ impl Node {
             .await
     }
 
-    /// The same for one node.
+    /// Asks one node for its progress with a table's records.
     ///
     /// # Errors
     /// Why it did not answer.

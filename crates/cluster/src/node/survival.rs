@@ -123,7 +123,7 @@ impl Node {
         self.report(None, Some(time)).await
     }
 
-    /// The same for the newest backup in this node's `backup.place`, where one is due `every` so often. `None`: it holds none.
+    /// Records the newest backup in this node's `backup.place`, where one is due `every` so often. `None`: the place holds none.
     ///
     /// # Errors
     /// Meta did not store it.

@@ -15,7 +15,7 @@ pub enum Operation {
     Drain {
         /// The node.
         node: NodeId,
-        /// Also where the other nodes are too few to hold all copies of its shards.
+        /// Proceed even if the other nodes are too few to hold all copies of its shards.
         force: bool,
     },
     /// It may hold shards again.

@@ -17,7 +17,7 @@ pub(crate) struct HashRequest {
 /// A replica's answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hashed {
-    /// Or why the rows are unreadable.
+    /// The digest of the rows, or why they are unreadable.
     pub(crate) digest: Result<Digest, String>,
     /// How long its node wants to rest before the next step.
     pub(crate) pause: Duration,

@@ -152,7 +152,7 @@ impl Ownership {
         self.inner.meta.borrow().format() >= Format(4)
     }
 
-    /// The same for format 5.
+    /// Whether entries are proposed with format 5 from now on.
     pub(crate) fn has_format_5(&self) -> bool {
         self.inner.meta.borrow().format() >= Format(5)
     }
@@ -256,7 +256,7 @@ impl Ownership {
         Ok(store)
     }
 
-    /// The same, but it may wait for the shard's next heartbeat or entry, which confirms it without further messages.
+    /// Like `read`, but it may wait for the shard's next heartbeat or entry, which confirms the ownership without further messages.
     ///
     /// # Errors
     /// As [`Ownership::read`].

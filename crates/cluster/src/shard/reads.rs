@@ -10,7 +10,7 @@ use roomkeeper_types::UserId;
 
 /// Reads that may wait for the disk at once.
 const WAITING_MAX: u32 = 32;
-/// The same for one user.
+/// Reads of one user that may wait for the disk at once.
 const USER_WAITING_MAX: u32 = 8;
 /// Long reads together use one of this many cores.
 const CORES_PER_TURN: usize = 2;
@@ -71,7 +71,8 @@ impl Reads {
         self.wait_for(None, read).await
     }
 
-    /// The same for a user. A read that [reports its rows](roomkeeper_fair::spend) takes turns with other long reads.
+    /// Reads where blocking is allowed, on a user's account. A read that [reports its rows](roomkeeper_fair::spend) takes turns with
+    /// other long reads.
     ///
     /// # Errors
     /// The rows cannot be read.

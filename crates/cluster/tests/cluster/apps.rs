@@ -25,7 +25,7 @@ fn clock() -> AppName {
     "clock".parse().unwrap()
 }
 
-/// Otherwise the first event after a deploy could reach an owner that runs the former version.
+/// If it returned earlier, the first event after a deploy could reach an owner that runs the former version.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deploy_returns_when_every_node_has_the_app() {
     let sites = three(2).await;

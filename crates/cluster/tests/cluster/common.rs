@@ -98,7 +98,7 @@ impl Site {
         }
     }
 
-    /// The same for a node that shows a certificate.
+    /// An empty directory and a port for a node that shows a certificate.
     pub(crate) async fn certified(certificate: NodeCertificate) -> Self {
         Self { certificate: Some(certificate), ..Self::new().await }
     }
@@ -211,7 +211,7 @@ pub(crate) async fn until(mut condition: impl FnMut() -> Result<(), String>) {
     until_async(async move || condition()).await;
 }
 
-/// The same for a condition that asks other nodes, which may miss the question's time limit.
+/// Like `until`, for a condition that asks other nodes, which may miss the question's time limit.
 pub(crate) async fn until_async(mut condition: impl AsyncFnMut() -> Result<(), String>) {
     let begun = Instant::now();
     loop {

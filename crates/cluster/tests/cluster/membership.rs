@@ -50,7 +50,7 @@ impl Load {
         acked
     }
 
-    /// The same message until somebody took it; nodes may come and go meanwhile.
+    /// Repeats one message until a node stores it. Nodes may come and go meanwhile.
     async fn publish_one(nodes: &Mutex<Vec<Node>>, room: &RoomName) -> Offset {
         let message = message("x");
         let begun = tokio::time::Instant::now();

@@ -27,7 +27,7 @@ pub(super) struct Rights {
 }
 
 impl Rights {
-    /// Those of a client without a token.
+    /// The rights of a client without a token.
     pub(super) fn none(subscriber_actions: Actions) -> Self {
         Self {
             connection: Identity::new(UserId::anonymous(), Vec::new(), None),
@@ -51,7 +51,7 @@ impl Rights {
         self.connection.clone().with_channel(room.clone(), actions, &self.connection)
     }
 
-    /// The same reader, but exempt from the user's grant. The caller must check that grant before it passes anything on.
+    /// Like `reader_of`, but exempt from the user's grant. The caller must check that grant before it passes anything on.
     pub(super) fn exempt_reader_of(&self, room: &RoomName) -> Identity {
         let actions: Actions = [Action::History, Action::Manage].into_iter().collect();
         // Not from `connection`: where nobody needs a token, a channel adds nothing to it.

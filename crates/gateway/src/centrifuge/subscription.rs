@@ -98,7 +98,7 @@ pub(super) struct Subscription {
     roster: Roster,
     /// Messages before this offset may have been edited while the client was away. It is 0 if the client gets edits itself.
     missed_end: Offset,
-    /// Those that did not go into the reply, until their edits are looked up.
+    /// The items that did not go into the reply, until their edits are looked up.
     pub(super) unchecked: Vec<Item>,
 }
 

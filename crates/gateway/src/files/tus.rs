@@ -39,10 +39,10 @@ const MEDIA_TYPE: &str = "application/offset+octet-stream";
 
 /// The headers of every response.
 pub(super) const ALWAYS: &[(&str, &str)] = &[(RESUMABLE, VERSION), ("cache-control", "no-store")];
-/// Those of the response to `OPTIONS`, besides [`MAX_SIZE`].
+/// The headers of the response to `OPTIONS`, besides [`MAX_SIZE`].
 pub(super) const ABILITIES: &[(&str, &str)] =
     &[("tus-version", VERSION), ("tus-extension", "creation,creation-with-upload,expiration,termination")];
-/// Those that web pages may read.
+/// The headers that web pages may read.
 pub(super) const EXPOSED: &str =
     "tus-resumable,tus-version,tus-extension,tus-max-size,upload-length,upload-offset,upload-expires";
 

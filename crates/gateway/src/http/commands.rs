@@ -259,7 +259,7 @@ fn read_watch(request: &Encoded<'_>) -> Result<Command, Error> {
     Ok(Command::Watch(Watch { room: RoomRef::default(), view: request.view.to_owned(), args }))
 }
 
-/// The same arguments of a summary, for this user's summary.
+/// Changes the arguments of a summary so that they ask for this user's.
 fn args_for_user(args: Option<&Bytes>, user: &str) -> Result<Bytes, Error> {
     let user: UserId = user.parse().map_err(|error| Error::bad_request(format!("user: {error}")))?;
     let mut args = decode_summary_args_json(args)?;

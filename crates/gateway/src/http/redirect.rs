@@ -76,7 +76,7 @@ fn decide(ask: Ask) -> Way {
     }
 }
 
-/// The same, for this owner.
+/// Decides how a client's request for a room of this owner is answered.
 pub(crate) fn way_to(rooms: &Rooms, owner: &Owner, ask: Ask) -> Way {
     // If both nodes advertise a load balancer, a redirect would lead back there.
     if !ask.unproven && owner.url == rooms.host().identity().client_url { Way::Proxy } else { decide(ask) }

@@ -147,7 +147,7 @@ pub(crate) fn life(uri: &Uri) -> Result<Option<LifeId>, Error> {
     Ok(lineage(uri)?.map(|lineage| lineage.life()))
 }
 
-/// The same with the history that it carries, if it is from an event's id.
+/// The life that a request names, with the history that it carries if it is from an event's id.
 pub(crate) fn lineage(uri: &Uri) -> Result<Option<Lineage>, Error> {
     #[derive(Deserialize)]
     struct Life {

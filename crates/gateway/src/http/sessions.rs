@@ -76,7 +76,7 @@ pub(crate) async fn begin(State(edge): State<Arc<Edge>>, request: Request) -> Ha
     let options: Options = query(&parts.uri)?;
     let caller = Caller::of(&edge.rooms, &parts);
     let visitor = match session_token(&parts.headers) {
-        // A former session's, perhaps.
+        // The token of an earlier session of this app lets its user begin another one, while it is renewable.
         Some(token) => edge
             .rooms
             .access()

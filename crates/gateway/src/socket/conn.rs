@@ -87,7 +87,7 @@ impl PingTimeouts {
         Self { quiet: interval, answer: interval }
     }
 
-    /// The same for a client in the background.
+    /// The ping schedule of a client in the background.
     fn in_background(interval: Duration) -> Self {
         let is_shortened = interval < SHORT_PING_INTERVAL;
         let quiet = if is_shortened { interval } else { interval.max(BACKGROUND_BEAT_OVERDUE) };

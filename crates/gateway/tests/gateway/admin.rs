@@ -164,7 +164,7 @@ async fn records(url: &str, count: usize) -> Vec<Value> {
     }
 }
 
-/// Also if the room's owner is away for a moment, or its answer is lost.
+/// That holds even if the room's owner is away for a moment, or its answer is lost.
 #[tokio::test(start_paused = true)]
 async fn act_is_recorded_once_with_who_asked_and_what_came_of_it() {
     let change = async || (StatusCode::CONFLICT, Note::new("no reason"), "no");

@@ -38,7 +38,7 @@ impl Nodes for Peers {
     }
 }
 
-/// The same, and a third node that is down.
+/// Like `Peers`, with a third node that is down.
 struct OneSilent(Peers);
 
 impl Nodes for OneSilent {

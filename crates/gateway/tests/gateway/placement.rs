@@ -271,7 +271,7 @@ async fn publishes_to_a_room_that_is_placed_meanwhile_go_there_in_order() {
     }
 }
 
-/// The same for what is no publish.
+/// Like publishes, other commands follow a room that was placed meanwhile.
 #[tokio::test(start_paused = true)]
 async fn commands_on_a_room_that_was_placed_meanwhile_go_there() {
     let place = async |site: &Site| {

@@ -73,8 +73,8 @@ async fn until_moved(client: &mut Client) -> Vec<u64> {
     }
 }
 
-/// The same socket, or, where that was closed, another one: joins behind the last message that it had, and is told
-/// that this is trimmed; then where the log begins.
+/// Joins after the client's last message, is told that this is trimmed, and then joins where the log begins. Opens another socket if
+/// this one was closed.
 async fn join_again(way: Way, nodes: (&Served, &Served), client: Client, next: u64, first: u64) -> Client {
     let mut client = match way {
         Way::Room | Way::ProxiedRoom => {

@@ -37,7 +37,7 @@ async fn ask(node: &Served, line: &str, header: &str, body: &str) -> TcpStream {
     tcp
 }
 
-/// The same for a command of eve's in Centrifuge's protocol.
+/// Sends a command as eve in Centrifuge's protocol, and never reads the response.
 async fn ask_centrifuge(node: &Served, command: Value) -> WebSocketStream<TcpStream> {
     let url = format!("{}/connection/websocket", node.url.replacen("http", "ws", 1));
     let (mut socket, _) = tokio_tungstenite::client_async(url, narrow(node).await).await.unwrap();

@@ -82,7 +82,7 @@ impl Finding {
         Self { is_problem: true, topic, nodes: nodes.to_vec(), text, advice: advice.into() }
     }
 
-    /// The same as a note.
+    /// Turns the finding into a note.
     #[must_use]
     pub fn into_note(self) -> Self {
         Self { is_problem: false, ..self }

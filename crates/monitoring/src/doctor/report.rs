@@ -30,7 +30,7 @@ pub struct Examination {
 }
 
 impl Examination {
-    /// The same without the jobs that post to webhooks and services.
+    /// A copy of the report without the jobs that post to webhooks and services.
     #[must_use]
     pub fn without_receivers(&self) -> Self {
         let mut rest = self.clone();

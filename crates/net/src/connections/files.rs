@@ -22,7 +22,7 @@ pub struct FileBudget {
     pub limit: u64,
     /// Tables that the database of the raft log keeps open; others are opened when they are read.
     pub log_tables: u32,
-    /// The same of the rows' database.
+    /// Tables that the database of the rows keeps open.
     pub data_tables: u32,
     /// Connections.
     pub connections: ConnectionLimits,
@@ -53,11 +53,14 @@ pub fn raise_file_limit() -> io::Result<u64> {
 }
 
 impl FileBudget {
-    /// Of `limit` files the databases get an eighth, or up to a quarter of a small limit. Clients and relays share those that nodes,
-    /// operators and pending connections leave. Clients never take the slots for links, nor relays the last half that clients want.
+    /// Divides `limit` open files. The databases get an eighth, or up to a quarter of a small limit. Nodes, operators and pending
+    /// connections get fixed shares, and clients and relays share the rest.
+    ///
+    /// Neither can starve the other: one slot for each node's link is closed to clients, and `clients` slots, but at most half of
+    /// the rest, are closed to relays.
     ///
     /// # Errors
-    /// There are not enough.
+    /// `limit` is below `FILES_MIN`.
     pub fn new(limit: u64, clients: usize, addresses: AddressLimits) -> Result<Self, TooFewFiles> {
         if limit < FILES_MIN {
             return Err(TooFewFiles(limit));

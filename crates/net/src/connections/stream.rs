@@ -77,7 +77,7 @@ impl Connection {
         Ok(Self { stream: certificate.accept(self.unencrypted()?).await?, unauthenticated_bytes: None })
     }
 
-    /// The same, and asks for the certificate of the person at the other end.
+    /// Like `show`, and asks for the certificate of the person at the other end.
     pub(super) async fn ask(self, reception: &Reception) -> io::Result<Self> {
         Ok(Self { stream: reception.accept(self.unencrypted()?).await?, unauthenticated_bytes: None })
     }
@@ -119,7 +119,7 @@ impl Connection {
         self.stream.key()
     }
 
-    /// The same; writes fail as in a connection of a [`Listener`](super::Listener) with this `write_stall`.
+    /// Makes writes fail as in a connection of a [`Listener`](super::Listener) with this `write_stall`.
     #[must_use]
     pub fn with_write_stall(mut self, write_stall: Duration) -> Self {
         self.stream.get_mut().write_stall = Some(write_stall);

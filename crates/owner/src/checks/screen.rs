@@ -52,7 +52,7 @@ pub(super) enum Decision {
     Accept,
     /// The log answers it and stores nothing, as long as the room has this life.
     Probe(Option<LifeId>),
-    /// The same for a hold with ids that the room may forget at any moment. The log answers it as a publish.
+    /// A probe for a hold with ids that the room may forget at any moment. The log answers it as a publish.
     ProbeAsPublish(LifeId),
     /// Its sender may not publish.
     Forbid(Error),

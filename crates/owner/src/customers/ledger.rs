@@ -339,7 +339,7 @@ impl Denial {
         }
     }
 
-    /// The same denial, but one that a retry may overcome.
+    /// Turns the denial into one that a retry may overcome.
     pub(crate) fn provisional(self, now: Instant) -> Self {
         Self { until: self.until.or(Some(now + UNMEASURED_WAIT)), ..self }
     }

@@ -211,7 +211,7 @@ impl Batch {
         Some(Self { anchors, ..batch })
     }
 
-    /// The same for a whole push, which is shared unless it has anchors. `None` unless it is a `messages` push with items.
+    /// Like `relayed`, for a whole push, which is shared unless it has anchors. `None` unless it is a `messages` push with items.
     pub fn mirrored(push: Arc<SharedPush>) -> Option<Self> {
         let batch = Self::of(push)?;
         let Some(anchors) = &batch.anchors else { return Some(batch) };

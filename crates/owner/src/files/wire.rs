@@ -38,7 +38,7 @@ impl<T: Serialize + DeserializeOwned> Parcel<T> {
         self.encode_parts().concat().into()
     }
 
-    /// The same encoding without a copy of the embedded bytes.
+    /// Encodes the parcel in two parts, to avoid a copy of the embedded bytes.
     pub fn encode_parts(&self) -> [Bytes; 2] {
         let mut head = serde_json::to_vec(&self.head).expect("the keys of its maps are text");
         head.push(b'\n');

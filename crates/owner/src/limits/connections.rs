@@ -58,7 +58,7 @@ impl Peer {
         }
     }
 
-    /// The same peer, for a client that outlasts this network connection, and so counts as one more of its user's.
+    /// A copy of this peer for a client that outlasts the network connection, and so counts as one more of its user's.
     #[must_use]
     pub fn detached(&self) -> Self {
         Self { counted: Arc::default(), ..self.clone() }

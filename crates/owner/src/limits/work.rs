@@ -33,7 +33,7 @@ const WORK: Bound = Bound::new(Limit::UserWork, "units of work per second of one
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 /// A row of a scan costs at least as much as these bytes.
 const SCANNED_ROW_BYTES: u64 = 256;
-/// The same for an item of a backlog, which is also encoded and sent.
+/// An item of a backlog costs at least as much as these bytes, because it is also encoded and sent.
 const DELIVERED_ITEM_BYTES: u64 = 1 << 10;
 /// The work of a write counts this often: three replicas do it, and rewriting an item takes longer than reading it.
 const WRITE_FACTOR: u64 = 4;
@@ -169,7 +169,7 @@ impl WorkAccounts {
         self.check_debt(self.debt(user, now))
     }
 
-    /// The same for a watch, which takes no turn.
+    /// Refuses the watch of a user whose debt is too long to wait for. A watch takes no turn.
     pub(crate) fn check_read(&self, payer: &Payer, now: Instant) -> Result<(), Exceeded> {
         self.check_debt(self.read_debt(payer, now))
     }
@@ -249,7 +249,7 @@ pub(crate) struct Bill {
 }
 
 impl Bill {
-    /// The same rows. Reading them adds to this bill, and takes [steps](roomkeeper_fair::Steps).
+    /// Wraps the rows, so that reading them adds to this bill and takes [steps](roomkeeper_fair::Steps).
     pub(crate) fn meter(self: &Arc<Self>, rows: View) -> View {
         View::new(MeteredRows { rows, bill: self.clone() })
     }

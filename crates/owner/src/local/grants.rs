@@ -40,7 +40,7 @@ impl LocalRoom {
         self.visible_in(&self.current_view().await?, identity, actions, life).await
     }
 
-    /// The same in a given view.
+    /// Like `visible`, in a given view.
     pub(crate) async fn visible_in(
         &self,
         view: &View,

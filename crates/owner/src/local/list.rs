@@ -250,7 +250,7 @@ impl Rooms {
         Ok(RoomsOk { incomplete, ..merge(parts, ask.limit) })
     }
 
-    /// The same for some shards of this node, which another node asks for.
+    /// Like `list`, for some shards of this node, which another node asks for.
     ///
     /// # Errors
     /// `unavailable`: this node has lost one of the shards; `timeout`, `internal`.

@@ -62,7 +62,7 @@ impl LocalRoom {
         Ok(self.pages_of(writer, view))
     }
 
-    /// The same for a room in the trash of this shard, whatever its name was.
+    /// The export of a room in the trash of this shard, whatever its name was.
     pub(crate) async fn export_trashed(
         &self,
         life: LifeId,

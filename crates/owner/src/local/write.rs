@@ -66,7 +66,7 @@ impl LocalRoom {
         self.publish_creating(identity, publish, create, deadline).await
     }
 
-    /// The same, but a missing room is created if and only if there are options in `create`.
+    /// Like `publish`, but a missing room is created if and only if there are options in `create`.
     ///
     /// # Errors
     /// As the command `publish`.

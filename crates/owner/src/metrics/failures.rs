@@ -113,7 +113,7 @@ impl Failures {
         }
     }
 
-    /// Those of the last five minutes, the most frequent first.
+    /// The failures of the last five minutes, the most frequent first.
     #[must_use]
     pub fn recent(&self) -> Vec<FailedRequests> {
         let mut recent: Vec<FailedRequests> = Asked::all().flat_map(|asked| self.recent_of(asked)).collect();

@@ -175,7 +175,7 @@ pub struct Metrics {
     pub(crate) log_pages: Counter,
     /// Subscriptions and views that continued under a new owner.
     pub resumptions: Counter,
-    /// Those that could not.
+    /// Subscriptions and views that could not continue under a new owner.
     pub resumptions_failed: Counter,
     /// Refusals, by limit.
     pub limited: Limited,

@@ -35,7 +35,7 @@ pub(super) struct Indexer {
     pub(super) host: Arc<dyn Host>,
     cache: Arc<FilterCache>,
     rooms: Mutex<BTreeSet<LifeId>>,
-    /// Those that wait for an update, each once.
+    /// The rooms that wait for an update, each once.
     due: Mutex<LruCache<LifeId, ()>>,
     has_due: Notify,
 }

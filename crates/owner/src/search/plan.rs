@@ -19,7 +19,7 @@ pub(crate) struct Plan {
     to_time: Timestamp,
     /// The greatest position that earlier pages have not covered.
     pub(super) start: Option<Position>,
-    /// The same for all pages of a search.
+    /// Equal for all pages of a search.
     pub(super) fingerprint: u64,
     /// At least 1.
     pub(crate) limit: usize,

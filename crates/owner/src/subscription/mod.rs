@@ -184,7 +184,7 @@ impl Subscription {
         Self { heartbeats: self.heartbeats.since(since.map(|since| since.from)), ..self }
     }
 
-    /// Also delivers events, as far as the grant in the reply to the join, and each change of it, allows.
+    /// Adds events to the deliveries, as far as the grant in the reply to the join, and each change of it, allows.
     fn with_events(mut self, mut events: Events, ok: &JoinOk) -> Self {
         events.show_members(ok.actions.is_none_or(|actions| actions.has(Action::Presence)));
         if let (Guard::Member { user, .. }, Some(actions)) = (&self.guard, ok.actions) {

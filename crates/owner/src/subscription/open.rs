@@ -66,7 +66,7 @@ impl Opened {
         Ok(Self { start, subscriber, room, id: recipient.id, waiter, events })
     }
 
-    /// The same for a client's command.
+    /// Like `new`, for a client's `join`.
     ///
     /// # Errors
     /// As [`LocalRoom::life_to_join`] too.
@@ -148,7 +148,7 @@ impl Subscription {
         Self { credit, skips_items: join.skip_items, ..self }
     }
 
-    /// Also delivers the events of a mirror's feed from now on. The owner counts the client as this member.
+    /// Adds the events of a mirror's feed to the deliveries, from now on. The owner counts the client as this member.
     pub fn with_mirrored_events(
         self,
         recipient: &Recipient,

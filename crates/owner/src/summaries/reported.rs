@@ -18,9 +18,9 @@ use super::wire::{Ask, Interest, Request};
 
 /// Pause after a change of a room was reported.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The same for changes of grants and settings, and for moves of cursors that a line shows as `seen`.
+/// Pause after a report on changed grants or settings, or on moves of cursors that a line shows as `seen`.
 const USERS_PAUSE: Duration = Duration::from_millis(20);
-/// The same for other moves of cursors, of which a busy consumer makes thousands a second.
+/// Pause after a report on other moves of cursors, of which a busy consumer makes thousands a second.
 const CURSORS_PAUSE: Duration = Duration::from_secs(1);
 /// Most changed rooms of one step.
 const JOBS_MAX: usize = 64;

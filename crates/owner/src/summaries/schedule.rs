@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 #[derive(Default)]
 pub struct Schedule {
     ready: VecDeque<RoomName>,
-    /// The same rooms.
+    /// The scheduled rooms, as a set.
     listed: HashSet<RoomName>,
     timers: BTreeSet<(Instant, RoomName)>,
 }

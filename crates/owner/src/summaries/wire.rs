@@ -163,7 +163,7 @@ pub struct ConversationUpdate {
     pub news: Conversation,
     /// Whether the last report's `meta` still holds, and is left out.
     pub keeps_meta: bool,
-    /// The same for `seen`.
+    /// Whether the last report's `seen` still holds, and is left out.
     pub keeps_seen: bool,
 }
 

@@ -106,7 +106,7 @@ impl Default for Limits {
 /// The limits that a server announces.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HelloLimits {
-    /// Those of frames and commands.
+    /// The limits of frames and commands.
     #[serde(flatten)]
     pub requests: Limits,
     /// An upload, bytes. `None` from a server without the feature `files`.

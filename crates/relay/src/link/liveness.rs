@@ -12,7 +12,8 @@ use crate::connect::Directory;
 pub(crate) const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// An owner is given up when it has been silent for longer.
 const SILENCE_MAX: Duration = Duration::from_millis(1_500);
-/// The same for one that answers the failure detector. It is only busy, and giving it up would add the joins of all clients to its load.
+/// The longest silence of an owner that answers the failure detector. It is only busy, and giving it up would add the joins of all
+/// clients to its load.
 const BUSY_SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Whether an owner that has been silent for so long is given up.

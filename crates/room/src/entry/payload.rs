@@ -121,7 +121,7 @@ impl Payload {
         self.files().into_iter().find(|attachment| attachment.ids().any(|named| named == id))
     }
 
-    /// The same attributes without the content. Mentions and files count as content.
+    /// A copy of the attributes without the content. Mentions and files count as content.
     #[must_use]
     pub fn without_content(&self, is_redacted: bool) -> Self {
         let mut attributes = self.attributes().map(|boxed| *boxed).unwrap_or_default();

@@ -40,7 +40,7 @@ impl Default for Quotas {
 /// For how long an id is known at least, from the entry that stored or held its message: 7 days. A message that is sent
 /// again later may be stored twice.
 pub const DEDUPE_MIN_MS: u64 = 7 * 24 * 60 * 60 * 1000;
-/// The same in a room that remembers as many ids as it may: one hour.
+/// For how long an id is known at least in a room that remembers as many ids as it may: one hour.
 pub const DEDUPE_CROWDED_MS: u64 = 60 * 60 * 1000;
 
 /// For how long a room remembers an id that it has just let go of, when it remembers `gone` others: [`DEDUPE_MIN_MS`] up to

@@ -143,7 +143,7 @@ impl TreeWriter {
         self.add_hash(rows, writes, (life, item.offset), leaf_hash(&leaf(room, original, item)))
     }
 
-    /// The same for the hash of a leaf.
+    /// Like `add_leaf`, for the hash of a leaf.
     pub(super) fn add_hash<R: Rows>(
         &mut self,
         rows: &R,

@@ -34,7 +34,7 @@ pub struct CurrentMessage {
     pub edited: Option<Timestamp>,
     /// Its replies that are not redacted.
     pub replies: u64,
-    /// Those of others that the reader has not read in the thread, at most 100. 0 unless the [reader](PageReader::threads) asks for it.
+    /// Other users' replies that the reader has not read in the thread, at most 100. 0 unless the [reader](PageReader::threads) asks for it.
     pub unread_replies: u64,
     /// Its reactions that are not redacted.
     pub reactions: u64,

@@ -151,7 +151,7 @@ pub fn life<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomInfo>, RowsErr
     Ok(room_row(rows, life)?.map(|row| info(life, row)))
 }
 
-/// The same for a room that may be in the trash. Only for erasing and exporting a user's data.
+/// The room of this life, even if it is in the trash. Only for erasing and exporting a user's data.
 ///
 /// # Errors
 /// The rows could not be read.
@@ -556,7 +556,7 @@ pub(crate) fn room_row<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomRow
     Ok(stored_row(rows, life)?.filter(|row| row.trashed.is_none()))
 }
 
-/// The same, or the row of a room in the trash.
+/// The row of a life that is not over, or of a room in the trash.
 pub(crate) fn stored_row<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomRow>, RowsError> {
     let key = keys::room(life);
     rows.get(&key)?.map(|value| RoomRow::decode(&key, &value)).transpose()

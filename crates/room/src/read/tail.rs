@@ -158,7 +158,7 @@ impl Tail {
         self.advance_within(rows, room, 2 * BYTES_MAX)
     }
 
-    /// The same, but it reads only about this many bytes until its next advance.
+    /// Like `advance`, but the tail reads only about this many bytes until its next advance.
     ///
     /// # Errors
     /// The rows could not be read.

@@ -42,7 +42,7 @@ impl RestoreTag {
         Self { shift: salt(cluster).reverse_bits(), split_from: None }
     }
 
-    /// The same for rows that a [`Split`](split::Split) may have moved out of a backup with this many shards.
+    /// The tag for rows that a [`Split`](split::Split) may have moved out of a backup with this many shards.
     #[must_use]
     pub fn after_split(self, from: ShardCount) -> Self {
         Self { split_from: Some(from), ..self }

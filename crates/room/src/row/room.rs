@@ -142,7 +142,7 @@ impl RoomRow {
             + self.app.as_ref().map_or(0, |app| app.bytes)
     }
 
-    /// Those that are not in S3. An unfinished upload that began before format 6 makes this too low.
+    /// The stored bytes that are not in S3. An unfinished upload that began before format 6 makes this too low.
     #[must_use]
     pub fn shard_bytes(&self) -> u64 {
         self.stored_bytes().saturating_sub(self.files.map_or(0, |files| files.object_bytes))

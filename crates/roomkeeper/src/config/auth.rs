@@ -184,7 +184,7 @@ impl Auth {
         self.verifier(Vec::new(), |_| Ok("not read".to_owned())).map(drop)
     }
 
-    /// The same with only this key, so that no other file or variable is needed.
+    /// A copy of the settings with only this key, so that no other file or variable is needed.
     pub(crate) fn with_only(&self, id: &KeyId) -> Self {
         let keys = self.keys.iter().filter(|key| key.id == *id).cloned().collect();
         Self { keys, providers: Vec::new(), ..self.clone() }
@@ -196,7 +196,7 @@ impl Auth {
         keys.filter_map(|key| Some(RingKey::configured(key.id.clone(), key.fingerprint()?))).collect()
     }
 
-    /// The same with the keys that a node accepts in a cluster with this ring, in the ring's order.
+    /// A copy of the settings with the keys that a node accepts in a cluster with this ring, in the ring's order.
     pub(crate) fn with_ring(&self, ring: &KeyRing) -> Self {
         let mut keys = self.keys.clone();
         keys.retain(|key| !key.fingerprint().is_some_and(|it| ring.is_retired(&it)));

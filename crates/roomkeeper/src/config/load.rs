@@ -44,7 +44,7 @@ pub(crate) fn load(
     load_with_origins(file, environment, flags).map(|(config, _)| config)
 }
 
-/// The same, and where each setting came from.
+/// Reads the configuration, and where each setting came from.
 pub(crate) fn load_with_origins(
     file: Option<&Path>,
     environment: impl IntoIterator<Item = (String, String)>,

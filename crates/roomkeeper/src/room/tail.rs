@@ -222,7 +222,7 @@ fn who(member: &Member) -> String {
     }
 }
 
-/// The same as one JSON object with one field.
+/// An event other than messages, as one JSON object with one field.
 fn event_json(event: &Event) -> Option<String> {
     let object = match event {
         Event::Presence(Presence { joined, left, count, settled, .. }) => json!({"presence": {

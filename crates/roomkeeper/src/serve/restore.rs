@@ -70,7 +70,7 @@ impl RestoreArgs {
         exactly.or(self.min_shards.map(WantedShards::AtLeast)).unwrap_or(WantedShards::UNCHANGED)
     }
 
-    /// The same flags, for another process.
+    /// These arguments as flags for another process.
     pub(crate) fn flags(&self) -> Vec<OsString> {
         let values = [
             ("--restore", self.restore.as_ref().map(|place| OsString::from(place.to_string()))),

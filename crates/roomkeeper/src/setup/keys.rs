@@ -48,7 +48,7 @@ impl Keys {
         Self::read(&dir.join(CA_CERTIFICATE), &dir.join(CA_KEY)).with_context(hint)
     }
 
-    /// The same for a folder that all initial peers share. If it is empty, the first peer fills it and the others wait.
+    /// Reads a folder of keys that all initial peers share. If it is empty, the first peer fills it and the others wait.
     pub(super) async fn read_shared_folder(dir: &Path, is_first: bool) -> Result<Self> {
         ensure!(dir.is_dir(), "--keys: {} is not a folder", dir.display());
         let (certificate, key) = (dir.join(CA_CERTIFICATE), dir.join(CA_KEY));

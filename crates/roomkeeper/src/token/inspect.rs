@@ -24,7 +24,7 @@ pub(super) struct InspectArgs {
     pub(super) key: Option<KeySource>,
 }
 
-/// Prints what it says and whether it is valid. Exit code 1: it is not.
+/// Prints the token's claims and whether it is valid. Returns exit code 1 for an invalid token.
 pub(super) fn inspect(args: InspectArgs) -> Result<u8> {
     let token = args.token.secret();
     let peek = match Peek::at(token) {
@@ -71,7 +71,7 @@ fn judge_unsigned(peek: &Peek) -> Verdict {
     }
 }
 
-/// By the rules of a node that has just this key and asks for the audience that the token names.
+/// Verifies the token as a node would that has only this key, and expects the token's own audience.
 fn judge(token: &str, peek: &Peek, key: VerifyingKey) -> Verdict {
     let no = |words: String| Verdict { is_good: false, words: format!("not valid: {words}") };
     let id: KeyId = match peek.key.as_deref().map(str::parse) {
@@ -97,7 +97,7 @@ fn judge(token: &str, peek: &Peek, key: VerifyingKey) -> Verdict {
     }
 }
 
-/// What it comes to, in words.
+/// Prints the token's user, expiry, permissions and role in words.
 pub(super) fn tell(claims: &Claims, peek: &Peek) {
     println!("user       {}, who may use its own rooms ~{}:…", claims.sub, claims.sub);
     println!("expires    {}", moment(claims.expires()));
@@ -116,7 +116,7 @@ pub(super) fn tell(claims: &Claims, peek: &Peek) {
     }
 }
 
-/// `publish, subscribe in team.*`
+/// Describes a scope, such as `publish, subscribe in team.*`.
 pub(super) fn granted(scope: &Scope) -> String {
     let names: Vec<&str> = scope.actions.iter().map(Action::name).collect();
     let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };

@@ -271,7 +271,7 @@ impl Rows for Unreadable {
     }
 }
 
-/// Also if the app's code catches the error; and what stands behind keeps its place.
+/// That holds even if the app's code catches the error. Later events keep their place.
 #[tokio::test]
 async fn nothing_is_decided_upon_rows_that_cannot_be_read() {
     let mut world = world(Program::Thread).await;

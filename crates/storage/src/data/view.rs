@@ -62,7 +62,7 @@ impl View {
         Self { cell: Arc::clone(cell), pinned, fills_cache: true, last_block: Mutex::default() }
     }
 
-    /// The same view for reading many rows once: its reads do not evict others from the cache.
+    /// Prepares the view for reading many rows once: its reads do not evict others from the cache.
     #[must_use]
     pub fn uncached(self) -> Self {
         Self { fills_cache: false, ..self }

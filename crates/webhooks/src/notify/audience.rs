@@ -12,11 +12,11 @@ const TINY_ROOM_GRANTS: u32 = 10;
 /// The users that a room can notify.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Audience {
-    /// Those whose grant has `subscribe`.
+    /// The users whose grant has `subscribe`.
     Grantees,
     /// The user whose private room it is.
     Owner(UserId),
-    /// Those who have chosen a level. Only their tokens tell whether they may still read, so they get no content.
+    /// The users who have chosen a level. Only their tokens tell whether they may still read, so they get no content.
     Volunteers,
 }
 

@@ -46,7 +46,7 @@ impl Redial {
         pause
     }
 
-    /// The same after an established connection has ended.
+    /// An established connection has ended. Chooses a node, and returns the pause before dialling it.
     pub(super) fn lost(&mut self, lasted: Duration, close_code: Option<u16>) -> Duration {
         self.has_failed.fill(false);
         if lasted > STABLE {

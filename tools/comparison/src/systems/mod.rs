@@ -30,7 +30,7 @@ pub(crate) trait Cluster: Sized {
     /// Starts the servers, and waits until they are ready.
     async fn start(program: &Path, servers: &mut Servers) -> Result<Self>;
 
-    /// The same with TLS between the servers. Sessions then connect with TLS and a token.
+    /// Starts the servers with TLS between them. Sessions then connect with TLS and a token.
     async fn start_secure(_: &Path, _: &mut Servers, _: Secrets) -> Result<Self> {
         bail!("this system is not set up for TLS")
     }

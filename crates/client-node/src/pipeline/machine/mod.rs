@@ -32,7 +32,7 @@ pub(super) enum Role {
 pub(super) enum JoinRoute {
     /// This node's mirror, without an upstream.
     Mirror,
-    /// The same for as long as the upstream lasts, unless this node owns the room.
+    /// This node's mirror for as long as the upstream lasts, unless this node owns the room.
     MirrorIfLinked,
     Upstream,
 }
@@ -133,7 +133,7 @@ impl Machine {
         reopens
     }
 
-    /// The same for a leave.
+    /// Handles a leave. Returns whether the window reopens.
     pub(super) fn on_leave(&mut self, had_joined: bool, window: WindowStatus, arrived: Instant) -> bool {
         let starts_afresh = match self.role {
             // A client that had not joined has no other reason to leave.

@@ -41,7 +41,7 @@ pub(crate) struct LinkedUpstream {
     overtaken: CancellationToken,
     /// Shared with each `watch` of the client until the owner has answered it.
     asked_views: Arc<()>,
-    /// The same for the commands of [`Upstream::execute`].
+    /// Shared with each command of [`Upstream::execute`] until the owner has answered it.
     asked: Arc<()>,
     lost: BoxFuture<'static, ()>,
     /// Known to be lost.

@@ -96,7 +96,7 @@ pub(super) struct Status {
     pub(super) hint: Option<OwnerHint>,
     /// Whether it has yet to answer a command of [`Upstream::execute`].
     pub(super) owes_reply: bool,
-    /// The same for a `watch` of the client.
+    /// Whether the upstream has yet to answer a `watch` of the client.
     pub(super) owes_view: bool,
     /// The pause that this node's own rates impose. Another node keeps its own.
     pub(super) pause: Pause,
@@ -116,6 +116,6 @@ pub(super) enum Notice<'a> {
     Superseded,
     /// The pipeline gives it up, with any subscription.
     Abandoned,
-    /// The same for an idle pipeline, which has none.
+    /// An idle pipeline, which has no subscription, gives the upstream up.
     Released,
 }

@@ -159,7 +159,8 @@ impl Timeline {
         self.snapshot().into()
     }
 
-    /// The same with more detail: which messages are replies, edited or redacted, and who was added or removed.
+    /// The room as it is known now, with more detail than [`Timeline::view`]: which messages are replies, edited or redacted, and who
+    /// was added or removed.
     #[must_use]
     pub fn snapshot(&self) -> TimelineSnapshot {
         // At one moment: a message that is stored meanwhile is shown once.

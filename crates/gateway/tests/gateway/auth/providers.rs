@@ -121,7 +121,7 @@ async fn keys_of_a_slow_provider_arrive_and_clients_are_told_to_try_again_meanwh
     }
 }
 
-/// Also while the discovery document cannot be fetched.
+/// That holds even while the discovery document cannot be fetched.
 #[tokio::test(start_paused = true)]
 async fn withdrawn_key_is_refused_and_its_sockets_are_closed() {
     let corp = Corp::new(Mutex::new(Some(1)));

@@ -15,7 +15,7 @@ fn mark(secret: &str, request: &str, behalf: &Behalf) -> String {
     mark_ahead(secret, request, behalf, 0)
 }
 
-/// The same by a clock that is so much ahead.
+/// Like `mark`, by a clock that is `ahead_ms` ahead.
 fn mark_ahead(secret: &str, request: &str, behalf: &Behalf, ahead_ms: u64) -> String {
     let now = Timestamp(now().millis() + ahead_ms);
     Vouching::new(secret).unwrap().vouch(NodeId(2), NodeId(1), request, behalf, now).unwrap()

@@ -10,13 +10,13 @@ use super::{Client, Served};
 pub(crate) enum Way {
     /// A socket bound to the room.
     Room,
-    /// The same through a node that does not own it.
+    /// A socket bound to the room, through a node that does not own it.
     ProxiedRoom,
     /// A socket for many rooms.
     Session,
-    /// The same at a node that does not own the room.
+    /// A socket for many rooms, at a node that does not own the room.
     FarSession,
-    /// The same by protobuf.
+    /// Like `FarSession`, in protobuf.
     FarProto,
 }
 
@@ -43,7 +43,7 @@ impl Way {
         client
     }
 
-    /// The same, joined with these fields besides the room.
+    /// A socket of this user that has joined the room with these further fields.
     pub(crate) async fn join(
         self,
         (owner, other): (&Served, &Served),

@@ -96,7 +96,7 @@ impl Client {
         outcome(reply)
     }
 
-    /// The same, of a command that succeeds.
+    /// Sends a command that must succeed, and returns its reply's `ok`.
     pub(crate) async fn ok(&mut self, command: &str, fields: Value) -> Value {
         self.call(command, fields).await.unwrap_or_else(|error| panic!("{command}: {error}"))
     }

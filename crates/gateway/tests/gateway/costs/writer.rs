@@ -60,7 +60,7 @@ impl Writer {
         stream
     }
 
-    /// The same for the largest message that a page can have.
+    /// Publishes the largest stream that a page can have, and returns its id.
     pub(super) async fn largest_stream(&mut self) -> Value {
         let stream = self.fill(1, LARGE, json!({ "stream": "open" })).await.remove(0);
         self.fill(4_096, 230, json!({ "stream": "part", "ref": stream })).await;

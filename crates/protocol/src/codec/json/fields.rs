@@ -71,12 +71,12 @@ pub(crate) fn value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes,
     <&RawValue>::deserialize(deserializer).map(|text| slice(text.get()))
 }
 
-/// The same, where `null` is a value too.
+/// The text of an optional JSON value, where `null` is a value too.
 pub(crate) fn present_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Bytes>, D::Error> {
     value(deserializer).map(Some)
 }
 
-/// The same, where `null` counts as left out.
+/// The text of an optional JSON value, where `null` counts as left out.
 pub(crate) fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Bytes>, D::Error> {
     value(deserializer).map(|text| Some(text).filter(|text| text != "null"))
 }
@@ -87,7 +87,7 @@ pub(crate) fn required_error<'de, D: Deserializer<'de>>(deserializer: D) -> Resu
     super::read_error(text.get()).map_err(D::Error::custom)
 }
 
-/// The same, in a field that may be left out.
+/// An error in a field that may be left out. Its code may be one of a later version.
 pub(crate) fn error<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<crate::Error>, D::Error> {
     required_error(deserializer).map(Some)
 }

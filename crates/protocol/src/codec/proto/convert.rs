@@ -45,7 +45,7 @@ impl Wrong {
         Error::bad_request(message).into()
     }
 
-    /// The same, within a field or an array's element.
+    /// Prefixes the path with the enclosing field or array element.
     pub(super) fn at(self, outer: &str) -> Self {
         let dot = if self.place.is_empty() || self.place.starts_with('[') { "" } else { "." };
         Self { place: format!("{outer}{dot}{}", self.place), ..self }

@@ -42,8 +42,8 @@ impl OpenRoom {
         Ok(())
     }
 
-    /// The same for new items whose stream is trimmed already: the rest of a call's answer, or parts of an import. Only the first and
-    /// the last part of a stream schedule it.
+    /// Schedules the removal of new items whose stream is trimmed already: the rest of a call's answer, or parts of an import. Only the
+    /// first and the last part of a stream schedule it.
     pub(crate) fn remove_late_parts<R: Rows>(
         &self,
         run: &mut Run<'_, R>,

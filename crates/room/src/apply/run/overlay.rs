@@ -40,7 +40,7 @@ pub(crate) struct Overlay<'r, R> {
 /// The rows before the run, and what it writes.
 pub(crate) struct Run<'r, R> {
     pub(crate) rows: &'r R,
-    /// Those of the entry that is applied.
+    /// The quotas of the entry that is applied.
     pub(crate) quotas: Quotas,
     /// Whether that entry is of format 1, and so counts nothing for quotas: see `released/`.
     pub(crate) is_format_1: bool,

@@ -20,7 +20,7 @@ use crate::{Rows, RowsError};
 pub const UNIT_BYTES: u64 = 4 << 10;
 /// The work of any command that is not worth counting.
 pub const FREE_UNITS: u64 = 16;
-/// The same for each message of a command, which may continue a stream and displace another message.
+/// The uncounted work of each message of a command, which may continue a stream and displace another message.
 const FREE_UNITS_PER_MESSAGE: u64 = 4;
 
 /// A command that can leave work for later stops after this much.
@@ -101,7 +101,7 @@ impl<R: Rows> Run<'_, R> {
         self.rules >= Rules::Format5 && self.meter.units() >= 4 * COMMAND_UNITS_MAX
     }
 
-    /// The same for trimming, whose number of items has its own bound.
+    /// Whether trimming has spent its bytes. Its number of items has a separate bound.
     pub(crate) fn has_spent_bytes(&self) -> bool {
         self.rules >= Rules::Format5 && self.meter.bytes.get() >= COMMAND_BYTES_MAX
     }

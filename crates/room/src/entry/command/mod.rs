@@ -53,7 +53,7 @@ pub enum Command {
     Create(Create),
     /// Delete a room, its messages, cursors and holds.
     Delete(Delete),
-    /// The same, and keep a [`DeletedRoom`](crate::DeletedRoom) for the webhooks with these cursors. Needs format 6.
+    /// Delete a room, and keep a [`DeletedRoom`](crate::DeletedRoom) for the webhooks with these cursors. Needs format 6.
     DeleteAndReport(Delete, Vec<ConsumerId>),
     /// Delete a room, but keep its rows in the [trash](crate::trash). Needs format 7.
     Trash(Trash),

@@ -26,7 +26,7 @@ fn with_streams(rules: Rules) -> Shard {
     shard
 }
 
-/// The same commands in format 6, and in format 5, which needs no further steps.
+/// Applies the commands in format 6, and in format 5, which needs no further steps.
 fn stepped_and_whole(commands: impl Fn(LifeId) -> Vec<Command>) -> [Shard; 2] {
     [Rules::Format6, Rules::Format5].map(|rules| {
         let mut shard = with_streams(rules);

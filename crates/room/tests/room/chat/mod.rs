@@ -96,7 +96,7 @@ impl Shard {
         outcome
     }
 
-    /// Also checks that the command has changed nothing.
+    /// Applies a command that must be refused, and checks that it has changed nothing.
     #[track_caller]
     fn refusal(&mut self, command: Command) -> Refusal {
         let before = self.rows.clone();

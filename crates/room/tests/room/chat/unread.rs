@@ -22,7 +22,7 @@ fn thread_mark(name: &str, root: u32) -> CursorId {
     CursorId::of_mark(&user(name), ReadMark::Thread(id(root)))
 }
 
-/// The same publish under a UUIDv7 with this time.
+/// Gives a publish a UUIDv7 with this time.
 fn written_at(time: u64, command: Command) -> Command {
     let Command::Publish(mut publish) = command else { panic!("{command:?}") };
     let id = &mut publish.messages[0].id;

@@ -158,7 +158,7 @@ fn stored_bytes_are_frozen() {
     );
 }
 
-/// As above, of what came later.
+/// Freezes the stored forms that later formats added.
 #[test]
 fn stored_bytes_since_are_frozen() {
     let (_, item) = one_of_each();

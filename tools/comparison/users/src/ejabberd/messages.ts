@@ -120,7 +120,7 @@ async function measureRate(chat: Chat, rate: number, idle: Watched): Promise<Mea
   return { messages, usage };
 }
 
-/** Also waits for the server, which goes on with its start after it has begun to listen. */
+/** Waits until the users and the server are idle. The server goes on with its start after it has begun to listen. */
 function rest({ server, users }: Chat): Promise<void> {
   return waitFor("ejabberd and its users to come to rest", async () => {
     const cpuMsBefore = server.cpuMs();

@@ -38,7 +38,7 @@ pub(crate) enum Log {
     Stalls,
     /// They are applied, but nobody hears of it: unknown.
     LosesAnswers,
-    /// The same for one, with which the shard goes to that node; then it works.
+    /// One command is applied without an answer, and the shard moves to that node. Later commands work.
     LosesOwner(NodeId),
     /// They are refused for lack of space.
     DiskFull,
@@ -406,7 +406,7 @@ impl Cluster {
         self.create_with_app(room, options, None);
     }
 
-    /// The same for a room with an app that its name does not say.
+    /// Creates a room with an app that its name does not imply.
     pub(crate) fn create_with_app(&self, room: &str, options: RoomOptions, app: Option<&str>) {
         let (room, from) = (room.parse::<RoomName>().unwrap(), "somebody".parse().unwrap());
         let shard = self.shard_of(room.as_str());
