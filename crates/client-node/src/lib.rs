@@ -23,9 +23,7 @@ mod summaries;
 mod tenures;
 
 pub use client::{Claim, Client, Deliveries, Delivery, Refusal, Scope};
-pub use connection::{
-    BACKGROUND_HEARTBEAT_MS, Connection, Ended, HEARTBEAT_MS, Received, Setup, with_own_waker,
-};
+pub use connection::{BACKGROUND_HEARTBEAT_MS, Connection, Ended, HEARTBEAT_MS, Received, Setup};
 pub use draining::Draining;
 pub use file_transfers::{Credential, Download, Upload};
 pub use node::ClientNode;

@@ -27,7 +27,7 @@ use roomkeeper_owner::host::{Owned, Route};
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_relay::link::frames;
-use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
+use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, coalesce, silence};
 use roomkeeper_types::ShardId;
 
 use crate::edge::Edge;
@@ -83,6 +83,7 @@ async fn serve(edge: &Arc<Edge>, upgrade: OnUpgrade, peer: Peer) -> io::Result<(
     let upgraded = upgraded.ok().filter(|upgraded| upgraded.read_buf.is_empty());
     let io = upgraded.ok_or_else(|| io::Error::other("it sent data before the upgrade"))?.io;
     let progress = Progress::new(io.inner().traffic());
+    let (socket, flusher) = coalesce(io.into_inner());
     let router = TowerToHyperService::new(routes::link(edge.clone()));
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
@@ -99,7 +100,7 @@ async fn serve(edge: &Arc<Edge>, upgrade: OnUpgrade, peer: Peer) -> io::Result<(
         // Guards against attackers, which thousands of clients that leave at once would set off.
         .max_pending_accept_reset_streams(usize::MAX)
         .max_local_error_reset_streams(None)
-        .serve_connection(io, service);
+        .serve_connection(TokioIo::new(socket), service);
     let serving = async {
         tokio::pin!(connection);
         tokio::select! {
@@ -112,7 +113,7 @@ async fn serve(edge: &Arc<Edge>, upgrade: OnUpgrade, peer: Peer) -> io::Result<(
     };
     tokio::select! {
         biased;
-        ended = serving => ended.map_err(io::Error::other),
+        ended = flusher.run(serving) => ended?.map_err(io::Error::other),
         () = silence(progress, |silent| silent > edge.rooms.config().ping_interval.max(PING_INTERVAL_MIN) * 2) => {
             Err(io::Error::other("the node gives no sign of life"))
         }

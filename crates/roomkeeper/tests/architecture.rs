@@ -59,7 +59,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     (
         "gateway",
-        "types telemetry protocol auth room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge timing",
+        "types fair telemetry protocol auth room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge timing",
     ),
     ("monitoring", "types text telemetry auth net cluster backup owner admin platform"),
     (

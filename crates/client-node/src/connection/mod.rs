@@ -9,7 +9,6 @@
 //! - `welcome`: the reply to `hello`.
 
 mod inbox;
-mod own_waker;
 mod summaries;
 mod target;
 mod welcome;
@@ -19,6 +18,7 @@ use std::sync::Arc;
 
 use futures::Stream;
 use futures::future::BoxFuture;
+use roomkeeper_fair::with_own_waker;
 use roomkeeper_identity::Principal;
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHint, Push, Reply, Request};
@@ -31,7 +31,6 @@ use crate::pipeline::{Flow, Multiplexer, Pipeline};
 use inbox::{Inbox, Requests};
 use target::Target;
 
-pub use own_waker::with_own_waker;
 pub use welcome::{BACKGROUND_HEARTBEAT_MS, HEARTBEAT_MS};
 
 /// What a transport knows of a new connection.

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use futures::stream::{BoxStream, SplitStream};
 use futures::{StreamExt, stream};
 use roomkeeper_centrifuge::codes::Disconnect;
-use roomkeeper_client_node::{Refusal, with_own_waker};
+use roomkeeper_client_node::Refusal;
+use roomkeeper_fair::with_own_waker;
 use roomkeeper_protocol::Frame;
 use tokio::task::coop::consume_budget;
 

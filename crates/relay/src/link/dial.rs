@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::future::poll_fn;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::stalls::Stalls;
 use super::window::{self, Window};
-use super::{CHECK_EVERY, LINK_PATH, LINK_WINDOW, Lane, PROTOCOL, is_lost, silence};
+use super::{CHECK_EVERY, LINK_PATH, LINK_WINDOW, Lane, PROTOCOL, coalesce, is_lost, silence};
 use crate::connect::{Connector, Destination};
 use crate::outcome::{RelayError, Relayed, reason, unsent};
 
@@ -120,6 +121,7 @@ impl Links {
         let traffic = connection.traffic();
         let progress = Progress::new(traffic.clone());
         let upgraded = self.upgrade(to.node, &uri, connection).await?;
+        let (socket, flusher) = coalesce(TokioIo::new(upgraded));
         let handshake = h2::client::Builder::new()
             .initial_window_size(lane.window())
             .initial_connection_window_size(match lane {
@@ -130,7 +132,7 @@ impl Links {
             .data_frame_budget(LINK_WINDOW as usize)
             .max_local_error_reset_streams(None)
             .enable_push(false)
-            .handshake(TokioIo::new(upgraded));
+            .handshake(socket);
         let (requests, mut connection) = handshake.await.map_err(|error| reason(&error))?;
         let pings = connection.ping_pong().expect("it is taken only here");
         let node = to.node;
@@ -141,11 +143,11 @@ impl Links {
                 if lane == Lane::Feeds {
                     connection.set_target_window_size(window.lock().size(traffic.read(), Instant::now()));
                 }
-                connection.poll_unpin(context)
+                connection.poll_unpin(context).map_err(io::Error::other)
             });
             let ended = tokio::select! {
                 biased;
-                ended = running => ended.err().map(|error| error.to_string()),
+                ended = flusher.run(running) => ended.flatten().err().map(|error| error.to_string()),
                 never = keep_pinging(pings, &traffic, &window, answered) => match never {},
                 () = silence(progress, |silent| is_lost(&directory, node, silent)) => {
                     Some("the node gives no sign of life".to_owned())

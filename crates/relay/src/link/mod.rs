@@ -4,6 +4,7 @@
 //! channel: a `POST` to [`CHANNEL_PATH`] with [frames] in both bodies. Each stream has its own flow-control window, and long bodies
 //! travel in pieces of 16 KiB, so a stalled client or a long reply delays no other stream.
 
+mod coalesce;
 mod dial;
 pub mod frames;
 mod liveness;
@@ -12,6 +13,7 @@ mod streams;
 mod window;
 
 pub use crate::exchange::Lane;
+pub use coalesce::coalesce;
 pub(crate) use dial::Links;
 pub use liveness::silence;
 pub(crate) use liveness::{CHECK_EVERY, is_lost};
