@@ -90,7 +90,8 @@ async fn delay_outlasts_a_restart_and_a_failover_and_a_cancelled_erasure_leaves_
 async fn cancellation_that_races_with_the_start_either_succeeds_or_is_refused() {
     let cluster = start(3, &[]).await;
     let race = async |number: usize| {
-        let (user, path) = (format!("u{number}"), format!("/v1/scheduled-erasures/~u{number}"));
+        let user = format!("u{number}");
+        let path = format!("/v1/scheduled-erasures/~u{number}");
         let request = json!({ "delay_ms": 1, "revoke_for_ms": 60_000 });
         // It is refused too if it has begun before the node answers.
         let status = admin(&cluster, number % 3).post(&path, &request).await.unwrap().status;
@@ -116,7 +117,8 @@ async fn cancellation_that_races_with_the_start_either_succeeds_or_is_refused() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_suspends_a_scheduled_erasure_until_an_operator_decides() {
-    let (cluster, scratch) = (start(1, &["ann", "eve"]).await, Scratch::new().unwrap());
+    let cluster = start(1, &["ann", "eve"]).await;
+    let scratch = Scratch::new().unwrap();
     let place = scratch.path().join("place").display().to_string();
     run(&cluster, &["user", "erase", "ann", "eve", "--yes", "--delay", "1h"]).await;
     run(&cluster, &["backup", "create", &place]).await;

@@ -224,7 +224,8 @@ impl Repository {
     ) -> Result<(), Error> {
         let mut reads = self.chunks(index);
         while let Some(chunks) = reads.try_next().await? {
-            let (write, bytes) = (write.clone(), chunks.iter().map(|chunk| chunk.len() as u64).sum());
+            let write = write.clone();
+            let bytes = chunks.iter().map(|chunk| chunk.len() as u64).sum();
             blocking(move || write(rows_in(chunks)?)).await?;
             advance(0, bytes);
         }

@@ -219,7 +219,8 @@ fn each_child_has_the_rows_and_counters_of_a_cluster_that_began_with_more_shards
     let split = Cluster::with_rooms(BEFORE).split(AFTER);
     let direct = Cluster::with_rooms(AFTER);
     for (shard, (rows, expected)) in split.shards.iter().zip(&direct.shards).enumerate() {
-        let (found, expected) = (Contents::of(rows), Contents::of(expected));
+        let found = Contents::of(rows);
+        let expected = Contents::of(expected);
         let lacking = expected.rows.iter().find(|(key, value)| found.rows.get(*key) != Some(value));
         let extra = found.rows.keys().find(|key| !expected.rows.contains_key(*key));
         assert_eq!((lacking, extra), (None, None), "shard {shard}");
@@ -233,7 +234,8 @@ fn each_child_has_the_rows_and_counters_of_a_cluster_that_began_with_more_shards
 fn two_splits_put_each_room_where_one_would() {
     let original = Cluster::with_rooms(BEFORE);
     let count = ShardCount::new(12).unwrap();
-    let (once, twice) = (original.split(count), original.split(AFTER).split(count));
+    let once = original.split(count);
+    let twice = original.split(AFTER).split(count);
     assert!(once.shards == twice.shards);
 }
 
