@@ -9,7 +9,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-PAGES = ("README.md", "docs/benchmarks.md", "docs/sizing.md")
+PAGES = ("README.md", "docs/benchmarks.md", "docs/more-shards.md", "docs/sizing.md")
 TEMPLATES = "tools/comparison/tables.txt"
 RESULTS = "docs/benchmarks.jsonl"
 PASSAGE = re.compile(r"<!-- (awaiting|generated) figures: (\S+) -->\n.*?<!-- end of figures -->\n", re.DOTALL)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures for how long writes wait while three nodes with 4 shards become six with 16 (docs/more-shards.md).
 
-ROOMKEEPER_BIN names the binary.
+ROOMKEEPER_BIN names the binary. The script prints the seconds of each step as JSON, for the trial `more-shards` of `make compare`.
 """
 
 import argparse
@@ -90,10 +90,10 @@ def publish_batch(url: str, number: int) -> None:
 
 
 @contextmanager
-def timed(step: str) -> Iterator[None]:
+def timed(seconds: dict[str, float], step: str) -> Iterator[None]:
     began = time.monotonic()
     yield
-    print(f"{time.monotonic() - began:6.1f} s  {step}", flush=True)
+    seconds[step] = time.monotonic() - began
 
 
 def main() -> None:
@@ -109,19 +109,19 @@ def main() -> None:
         old.wait_until_healthy()
         with ThreadPoolExecutor(4) as pool:
             list(pool.map(lambda number: publish_batch(old.url, number), range(batches)))
-        print(f"{batches * BATCH:,} messages in {ROOMS} rooms")
-        with timed("in all"):
-            with timed("read-only on"):
-                old.command("read-only", "on")
-            with timed("backup create"):
+        seconds: dict[str, float] = {}
+        with timed(seconds, "all"):
+            old.command("read-only", "on")
+            with timed(seconds, "backup"):
                 old.command("backup", "create", place)
-            with timed("restore into 16 shards"):
+            with timed(seconds, "restore"):
                 new.found("--restore", place, "--shards", "16")
-            with timed("five nodes join, until the cluster is healthy"):
+            with timed(seconds, "join"):
                 new.add_other_nodes()
                 new.wait_until_healthy()
         if (count := new.count_messages()) != batches * BATCH:
             raise RuntimeError(f"the new cluster has {count:,} messages")
+        print(json.dumps(seconds))
 
 
 if __name__ == "__main__":

@@ -1,9 +1,10 @@
-//! Trials that time a command of the binary: a backup and its restore, an erasure, and `roomkeeper bench`.
+//! Trials that time a command of the binary: a backup and its restore, a move to more shards, an erasure, and `roomkeeper bench`.
 
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
 use crate::figures::{Figure, Figures};
@@ -70,6 +71,22 @@ fn folder_bytes(folder: &Path) -> Result<u64> {
         bytes += if path.is_dir() { folder_bytes(&path)? } else { path.metadata()?.len() };
     }
     Ok(bytes)
+}
+
+/// The script starts both clusters itself.
+pub(crate) async fn more_shards(program: &Path, settings: &Settings) -> Result<Figures> {
+    let mut script = Command::new("tools/more-shards.py");
+    script.env("ROOMKEEPER_BIN", program).arg(format!("--messages={}", MESSAGES.div_ceil(settings.shrink)));
+    let output = script.output().await.context("cannot run tools/more-shards.py")?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let steps: Value = serde_json::from_slice(&output.stdout)?;
+    let seconds = |step: &str| steps[step].as_f64().with_context(|| format!("the step {step} is missing"));
+    Ok(Figures::from([
+        (Figure::Seconds, seconds("all")?),
+        (Figure::BackupSeconds, seconds("backup")?),
+        (Figure::RestoreSeconds, seconds("restore")?),
+        (Figure::NodesJoinSeconds, seconds("join")?),
+    ]))
 }
 
 pub(crate) async fn erasure(program: &Path, servers: &mut Servers, settings: &Settings) -> Result<Figures> {

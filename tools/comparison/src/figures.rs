@@ -95,10 +95,13 @@ pub(crate) enum Figure {
     /// The time of a trial's command, and the CPU time that all servers need for it or for a cold search.
     Seconds,
     CpuSeconds,
+    BackupSeconds,
     BackupMegabytes,
     /// The growth of a backup's folder after 1% more messages.
     GrowthPercent,
     RestoreSeconds,
+    /// The time until the other nodes of a restored cluster have joined, and have their replicas.
+    NodesJoinSeconds,
     /// The result of a `roomkeeper bench` that compares two cases.
     Ratio,
     /// An app against plain messages: the ratio of the rates, the added median time to an ack, and the ratio of a view's p99.

@@ -42,6 +42,8 @@ pub(crate) enum Trial {
     S3Large,
     /// A backup and a restore of a million messages, and a chat's latency during backups
     Backup,
+    /// How long writes wait while a million messages move from 4 shards to 16
+    MoreShards,
     /// Erasing one of the ten authors of a million messages
     Erasure,
     /// `roomkeeper bench slow`
@@ -129,6 +131,7 @@ async fn run(trial: Trial, args: &Args, servers: &mut Servers, settings: &Settin
         Trial::S3Small => files::in_s3(100, program, servers, settings).await,
         Trial::S3Large => files::in_s3(1_024, program, servers, settings).await,
         Trial::Backup => commands::backup(program, servers, settings).await,
+        Trial::MoreShards => commands::more_shards(program, settings).await,
         Trial::Erasure => commands::erasure(program, servers, settings).await,
         Trial::Slow => commands::bench("slow", ("/ratio", Figure::Ratio), program, servers).await,
         Trial::Heartbeats => {
