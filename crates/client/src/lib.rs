@@ -41,10 +41,11 @@
 //!
 //! [`Room::publish_with_files`] attaches files to a message. [`Client::download`] and [`Client::links`] read them.
 //!
-//! The parts: [`session`] is the protocol's state without a socket or a clock, [`feed`] that of a subscription: how much it
-//! may be sent, where it stands ([`resume`]), who is there ([`roster`]). [`driver`] is the task that owns a socket and does
-//! what the session says; [`dial`] opens sockets and follows redirects; [`silence`] finds out about servers that say nothing
-//! any more. Heartbeats go by themselves. [`outbox`] and its timelines are built on rooms. What this crate does not do yet: joining many rooms on one socket.
+//! This crate does not yet join many rooms on one socket.
+
+// `session` is the protocol's state, without a socket or a clock. `feed` is a subscription's state: its credit, its position (`resume`)
+// and the room's presence (`roster`). `driver` is the task that owns a socket and performs the session's effects. `dial` opens sockets
+// and follows redirects, and `silence` detects servers that have stopped answering. `outbox` and its timelines are built on rooms.
 
 mod calls;
 mod client;
@@ -118,4 +119,5 @@ pub use window::{Window, WindowSnapshot};
 pub use roomkeeper_tls::{FileError, Roots};
 
 /// Ids, names and positions.
+#[doc(inline)]
 pub use roomkeeper_types as types;
