@@ -44,7 +44,7 @@ TEST :=
 NAME :=
 
 .PHONY: demo check unit one ts scenario server harness build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test verify ci test-all first-visit is-repository prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short licences dependencies \
-	quick-programs rust-quick failover scenarios browser manual chaos-ci \
+	quick-programs rust-quick failover scenarios browser manual docs docs-test rustdoc chaos-ci \
 	$(SDK_PARTS) python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open.
@@ -100,6 +100,13 @@ build-profiling:
 	install -CD -t target/profiling $(TARGET)/profiling/roomkeeper
 	@echo "built target/profiling/roomkeeper"
 
+# The manual as a site, with search and the SDKs' references: open target/docs/index.html.
+docs: is-repository rustdoc
+	tools/site/build.sh
+
+rustdoc:
+	RUSTDOCFLAGS=--deny=warnings $(CARGO) doc --locked --no-deps --package roomkeeper-client
+
 # Everything that a release publishes, in target/dist: docs/install.md lists it. Uses sudo for the image. BINARY=FILE packs that binary.
 # This target and `dist-test` continue after an interruption.
 dist: $(if $(BINARY),,build-pgo)
@@ -141,7 +148,7 @@ ci: is-repository
 test-all: is-repository
 	@tools/setup.sh sdk
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m $(PHASES) --keep-going test-all prepare programs web -- \
-		clippy+lint python-all,centrifuge,doctests+model chaos-short chaos soak soak-clients soak-browsers rust-all sdk-all dependencies
+		clippy+lint docs-test python-all,centrifuge,doctests+model chaos-short chaos soak soak-clients soak-browsers rust-all sdk-all dependencies
 
 # Both commands of the README in a new Debian root, as an ordinary user with old tools. Needs root.
 first-visit:
@@ -259,6 +266,11 @@ chaos-ci: quick-programs
 # The `console` blocks and the links of the manual.
 manual: quick-programs web
 	TEST_PART=others $(VITEST) --mode all manual.test
+
+# The site of `make docs` in Chromium.
+docs-test: docs
+	tools/setup.sh browser
+	TEST_PART=site $(VITEST) --mode all
 
 # Pages in Chromium under faults: five rounds, or as long as asked, as in make soak-browsers DURATION=20m SEED=7
 .PHONY: browsers-short soak-browsers

@@ -38,6 +38,7 @@ const SLOW = [
   "examples/test/team-chat/sharing.test.ts",
   "examples/test/tutorial.test.ts",
   "chaos-tests/model-tests/stories.test.ts",
+  "tools/site/site.test.ts",
 ];
 
 /** Files that start their own nodes or need none, in packages whose other files share a cluster. */
@@ -67,7 +68,7 @@ const STANDALONE = [
  * `make` runs these projects in separate processes, and the remaining ones as "others"; TEST_PART names one of those parts. In one
  * process, every shared cluster would run from the first test to the last.
  */
-const PARTS = ["browsers", "client", "console", "examples", "model", "scenarios"];
+const PARTS = ["browsers", "client", "console", "examples", "model", "scenarios", "site"];
 
 function isSelected({ test }: TestProjectInlineConfiguration): boolean {
   const part = PARTS.find((name) => name === test?.name) ?? "others";
@@ -131,6 +132,7 @@ export default defineConfig(({ mode }) => {
         project("standalone", { include: STANDALONE }),
         project("browsers", { include: testsIn(BROWSER_CHAOS) }),
         project("model", { include: testsIn("chaos-tests/model-tests") }),
+        project("site", { include: testsIn("tools/site") }),
       ].filter(isSelected),
     },
   };
