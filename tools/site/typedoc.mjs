@@ -38,7 +38,6 @@ const app = await Application.bootstrap(
     excludeExternals: true,
     excludeInternal: true,
     groupOrder: ["Functions", "Classes", "*", "References"],
-    navigation: { includeFolders: false },
     useFirstParagraphOfCommentAsSummary: true,
     validation: { notExported: false },
   },
