@@ -67,11 +67,12 @@ impl<T: Send + Sync + 'static> Watched<T> {
     ///
     /// # Errors
     /// One cannot be read or used.
+    #[cfg(feature = "server")]
     pub(crate) fn read(paths: Vec<PathBuf>, parse: Parse<T>) -> Result<Arc<Self>, FileError> {
         Self::of(read(&paths), paths, parse)
     }
 
-    /// Like `read`, for files that were read already.
+    /// Parses files that were read already.
     pub(crate) fn of(
         files: Result<Vec<File>, FileError>,
         paths: Vec<PathBuf>,
@@ -101,6 +102,7 @@ impl<T: Send + Sync + 'static> Watched<T> {
         self.state.read().problem.clone()
     }
 
+    #[cfg(feature = "server")]
     pub(crate) fn paths(&self) -> &[PathBuf] {
         &self.paths
     }
