@@ -38,10 +38,10 @@ pub struct Ran {
     pub upgrade: Vec<RowWrite>,
     /// One per message.
     pub handled: Vec<Handled>,
-    /// Changes of grants, in order. Their items follow the messages that the app sent. `entry/codec/mod.rs` stores them behind the publish.
+    /// Changes of grants, in order. Their items follow the messages that the app sent. `entry/codec/write.rs` stores them behind the publish.
     pub grants: Vec<GrantChange>,
     /// The app refused the publish. The outcome is [`Stale`](crate::Refusal::Stale) in any case. If that names `upon`, the refusal stands, and the
-    /// log remembers it. `entry/codec/mod.rs` stores this in the command's number.
+    /// log remembers it. `entry/codec/write.rs` stores this in the command's number.
     pub is_refusal: bool,
 }
 
