@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use self::rounds::due_after;
 use crate::batch_size::BatchSize;
 use crate::inbox::Notice;
-use crate::jobs::{Attempt, Attempted, Sent};
+use crate::jobs::{Attempt, Attempted, Loaded, Sent};
 use crate::notify::Rest;
 use crate::progress::{Blocker, Progress};
 use crate::rows::Position;
@@ -29,6 +29,8 @@ use crate::transport::Failure;
 const LINGER: Duration = Duration::from_millis(10);
 /// How soon a room continues after its owner's lease had expired.
 const POSTPONE: Duration = Duration::from_millis(250);
+/// How soon a room that waits for a deletion of its name is loaded again.
+const RELOAD: Duration = Duration::from_secs(5);
 /// A position is saved this long after it changed. A new owner repeats what was delivered in that time.
 const SAVE_DELAY: Duration = Duration::from_secs(1);
 
@@ -186,15 +188,10 @@ impl Backlog {
         }
     }
 
-    pub(crate) fn loaded(
-        &mut self,
-        ticket: Ticket,
-        read: Result<Option<Position>, Failure>,
-        time: Timestamp,
-    ) {
+    pub(crate) fn loaded(&mut self, ticket: Ticket, read: Result<Loaded, Failure>, time: Timestamp) {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
         match read {
-            Ok(Some(Position { pending, is_stored, oldest })) => {
+            Ok(Loaded::Position(Position { pending, is_stored, oldest })) => {
                 (room.phase, room.failures) = (Phase::Active, 0);
                 (room.next, room.end) = (pending.start, room.end.max(pending.end));
                 room.oldest = oldest.unwrap_or(room.oldest);
@@ -204,7 +201,8 @@ impl Backlog {
                 self.advance(ticket);
                 self.settle(ticket);
             }
-            Ok(None) => self.drop_deleted(ticket, time),
+            Ok(Loaded::AwaitsDeletion) => self.load_later(ticket),
+            Ok(Loaded::Gone) => self.drop_deleted(ticket, time),
             Err(failure) => self.fail(ticket, &failure, time),
         }
     }
@@ -363,6 +361,16 @@ impl Backlog {
 
     fn delay(&mut self, ticket: Ticket, by: Duration) {
         self.delayed.insert((Instant::now() + by, ticket));
+    }
+
+    /// If many rooms wait, this one leaves the backlog until a scan finds it, so that the deletion that it awaits finds a place.
+    fn load_later(&mut self, ticket: Ticket) {
+        if self.delayed.len() < self.waiting_max {
+            self.delay(ticket, RELOAD);
+        } else {
+            self.rooms.remove(&ticket.life);
+            self.revisits.entry(ticket.shard).or_insert_with(|| Instant::now() + RELOAD);
+        }
     }
 
     fn fail(&mut self, ticket: Ticket, failure: &Failure, time: Timestamp) {

@@ -20,9 +20,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::backlog::{Backlog, Ticket};
 use crate::inbox::{Inbox, Notice};
-use crate::jobs::{Attempted, Jobs, Step};
+use crate::jobs::{Attempted, Jobs, Loaded, Step};
 use crate::progress::{Incident, LogLimit, Progress};
-use crate::rows::{Cursors, Position, ScanAfter, Scanned};
+use crate::rows::{Cursors, ScanAfter, Scanned};
 use crate::throttle::{Lane, Throttle};
 use crate::transport::{Failure, Transport};
 use crate::webhook::{NotifyOptions, Webhook};
@@ -80,7 +80,7 @@ impl Handle {
 enum Done {
     /// With the beginning of the ownership that it was read under.
     Scan(ShardId, Instant, Result<Scanned, Failure>),
-    Load(Ticket, Result<Option<Position>, Failure>),
+    Load(Ticket, Result<Loaded, Failure>),
     Attempt(Ticket, Lane, Attempted),
     Saves(Vec<(Ticket, Offset, Result<bool, Failure>)>),
     Clear(RoomName, Result<(), Failure>),
@@ -311,9 +311,9 @@ impl Dispatcher {
                     self.scanned(shard, page);
                 }
             }
-            Done::Load(ticket, position) => {
+            Done::Load(ticket, loaded) => {
                 self.loads -= 1;
-                self.backlog.loaded(ticket, position, time);
+                self.backlog.loaded(ticket, loaded, time);
             }
             Done::Attempt(ticket, lane, attempted) => {
                 self.throttle.finish(lane, attempted.response());

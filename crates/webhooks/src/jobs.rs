@@ -18,6 +18,7 @@ pub(crate) use rounds::{Posted, Step};
 use crate::notify::Rest;
 use crate::notify::notified::Notified;
 use crate::request;
+use crate::returned;
 use crate::rows::{Cursors, Position, ScanAfter, Scanned, read_batch};
 use crate::transport::{Failure, REQUEST_TIMEOUT, Request, Transport};
 use crate::webhook::Webhook;
@@ -34,6 +35,16 @@ pub(crate) struct Attempt {
     pub(crate) rest: Option<Box<Rest>>,
     /// Most items, or most users of a notifying webhook.
     pub(crate) items_max: usize,
+}
+
+/// What the rows say about a room that has entered the backlog.
+#[derive(Debug)]
+pub(crate) enum Loaded {
+    Position(Position),
+    /// A deletion of its name must be delivered or dropped first.
+    AwaitsDeletion,
+    /// Nothing is left of it.
+    Gone,
 }
 
 /// What became of an [`Attempt`].
@@ -95,10 +106,25 @@ impl Jobs {
         owned: Owned,
         life: LifeId,
         first_seen: Option<Offset>,
-    ) -> Result<Option<Position>, Failure> {
-        let jobs = self.clone();
-        let read = move |view: &View| jobs.cursors.position(view, life, first_seen);
-        self.reads.read(&owned.view(), read).await.map_err(unreadable)
+    ) -> Result<Loaded, Failure> {
+        let (jobs, view) = (self.clone(), owned.view());
+        let read = move |view: &View| {
+            let Some(position) = jobs.cursors.position(view, life, first_seen)? else { return Ok(None) };
+            let is_within_copy = returned::is_within_copy(view, life, position.pending.start)?;
+            Ok(Some((position, is_within_copy)))
+        };
+        let Some((position, is_within_copy)) = self.reads.read(&view, read).await.map_err(unreadable)? else {
+            return Ok(Loaded::Gone);
+        };
+        // A notifying webhook delivers no deletions.
+        if is_within_copy && self.webhook.notify.is_none() {
+            let webhook = self.webhook.consumer();
+            let awaits_deletion = move || returned::awaits_deletion(&view, &webhook, life);
+            if self.reads.wait(awaits_deletion).await.map_err(unreadable)? {
+                return Ok(Loaded::AwaitsDeletion);
+            }
+        }
+        Ok(Loaded::Position(position))
     }
 
     pub(crate) async fn attempt(self: Arc<Self>, owned: Owned, attempt: Attempt) -> Attempted {

@@ -23,6 +23,7 @@ pub mod notify;
 mod batch_size;
 mod progress;
 mod request;
+mod returned;
 mod rows;
 mod transport;
 mod webhook;

@@ -14,6 +14,7 @@ use roomkeeper_room::row::CursorRow;
 use roomkeeper_room::{Command, Commit, CursorId, DeletedRoom, Item, Rows, RowsError, keys};
 use roomkeeper_types::{LifeId, Offset, ReservedName, RoomName, Timestamp};
 
+use crate::returned;
 use crate::webhook::Webhook;
 
 /// By [`counted_bytes`]. With base64 it stays below 100 KB, the default limit of common body parsers.
@@ -245,8 +246,13 @@ fn read_deletion<R: Rows>(
     next: Offset,
 ) -> Result<Option<Batch>, RowsError> {
     let is_pending = |room: &DeletedRoom| next <= room.next && webhook.next_skip(life, room.next).is_none();
-    let deleted = DeletedRoom::read(rows, &webhook.consumer(), life)?.filter(is_pending);
-    Ok(deleted.map(|room| Batch {
+    let Some(room) = DeletedRoom::read(rows, &webhook.consumer(), life)?.filter(is_pending) else {
+        return Ok(None);
+    };
+    if returned::is_obsolete(rows, &room, next)? {
+        return Ok(None);
+    }
+    Ok(Some(Batch {
         missed: next..room.next,
         items: Vec::new(),
         room_end: room.next.next(),

@@ -88,7 +88,8 @@ pub(super) async fn submit_purge(owned: &Owned, lives: Vec<LifeId>) -> Result<()
     submit(owned, trash::purge(lives)).await
 }
 
-/// Keeps a webhook that is behind from reporting the deletion after the room's return. Its receiver would drop the room.
+/// Drops the undelivered deletion of a room that has returned in another shard, because its name was placed there meanwhile. Webhooks
+/// notice a return only within one shard (`webhooks/returned.rs`).
 pub(super) async fn withdraw_deletion(rooms: &Rooms, owned: &Owned, life: LifeId) -> Result<(), TrashError> {
     let view = owned.view();
     match rooms.read_rows(move || roomkeeper_room::DeletedRoom::removal_for_all(&view, life)).await? {

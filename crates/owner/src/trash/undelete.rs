@@ -121,7 +121,7 @@ impl Trash {
         let target = name.clone().unwrap_or_else(|| own_name.clone());
         let copying = async move {
             let result = copy(rooms.clone(), owned.clone(), life, target, by).await.map_err(explain);
-            if result.as_ref().is_ok_and(|undeleted| undeleted.room == own_name)
+            if result.as_ref().is_ok_and(|it| it.room == own_name && it.life.shard != life.shard)
                 && let Err(error) = withdraw_deletion(&rooms, &owned, life).await
             {
                 tracing::warn!(%life, %error, "webhooks may still report the deletion of an undeleted room");

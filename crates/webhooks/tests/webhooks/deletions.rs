@@ -6,14 +6,14 @@ use serde_json::json;
 
 use crate::fixture::{Fixture, OK, pass, status};
 
-fn delete(node: &Fixture, room: &str, webhook: &Webhook) {
+pub(crate) fn delete(node: &Fixture, room: &str, webhook: &Webhook) {
     node.apply(Command::DeleteAndReport(
         Delete { room: room.parse().unwrap(), life: None },
         vec![webhook.consumer()],
     ));
 }
 
-fn undelivered(node: &Fixture, webhook: &Webhook) -> usize {
+pub(crate) fn undelivered(node: &Fixture, webhook: &Webhook) -> usize {
     DeletedRoom::list(&node.snapshot(), &webhook.consumer(), None, usize::MAX).unwrap().len()
 }
 

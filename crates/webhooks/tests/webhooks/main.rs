@@ -13,4 +13,5 @@ mod deletions;
 mod delivery;
 mod failures;
 mod notifying;
+mod returned;
 mod transport;

@@ -18,7 +18,7 @@ use crate::entry::due::{Due, DueKind};
 use crate::entry::wire::{Reader, WriteExt};
 use crate::row::{self, V1};
 use crate::tables::keys;
-use crate::tables::scan::{Order, collect};
+use crate::tables::scan::{Order, collect, scan_while};
 use crate::tables::table::Table;
 use crate::{Rows, RowsError};
 
@@ -71,6 +71,25 @@ impl DeletedRoom {
                 Reader::new(&key[prefix.len()..]).life().map_err(|reason| RowsError::corrupt(key, reason))?;
             Ok(Some((Self::decode(key, value)?.name, life)))
         })
+    }
+
+    /// Whether any of a webhook's undelivered deletions matches. Reads them until one does.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn any<R: Rows>(
+        rows: &R,
+        webhook: &ConsumerId,
+        is_match: impl Fn(&Self) -> bool,
+    ) -> Result<bool, RowsError> {
+        let from = keys::deleted_prefix(webhook);
+        let to = keys::successor(from.clone());
+        let mut is_found = false;
+        scan_while(rows, (&from, &to), Order::Forward, |key, value| {
+            is_found = is_match(&Self::decode(key, value)?);
+            Ok(!is_found)
+        })?;
+        Ok(is_found)
     }
 
     /// The command that removes this row, which was read under `webhook` and `life`.

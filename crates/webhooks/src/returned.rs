@@ -1,0 +1,40 @@
+//! Keeps a late deletion from removing a room that an undelete or an import has since brought back under the same name.
+//!
+//! A receiver removes a name's items up to the deletion's time, and the returned room has such items. So a deletion is dropped if the
+//! receiver has nothing to remove. Otherwise the returned room's items wait for it. Both rules read only rows, so they outlast a failover.
+
+use roomkeeper_room::lineage::copied_end;
+use roomkeeper_room::read::{self, RoomInfo};
+use roomkeeper_room::{DeletedRoom, Rows, RowsError};
+use roomkeeper_types::{ConsumerId, LifeId, Offset};
+
+/// Whether a returned room has every item of the deleted one that the receiver has accepted, which are those below `next`.
+pub(crate) fn is_obsolete<R: Rows>(rows: &R, deleted: &DeletedRoom, next: Offset) -> Result<bool, RowsError> {
+    let Some(room) = read::room(rows, &deleted.name)? else { return Ok(false) };
+    if !reaches(deleted, &room) || copied_end(rows, room.life)? == Offset::FIRST {
+        return Ok(false);
+    }
+    let shared_end = read::describe(rows, &room)?.shares_with(deleted.life).unwrap_or(Offset::FIRST);
+    Ok(next <= shared_end)
+}
+
+/// Whether the webhook, which continues at `next`, has yet to deliver the first new item of an imported or restored room.
+pub(crate) fn is_within_copy<R: Rows>(rows: &R, life: LifeId, next: Offset) -> Result<bool, RowsError> {
+    let end = copied_end(rows, life)?;
+    Ok(Offset::FIRST < end && next <= end)
+}
+
+/// Whether a pending deletion would remove items of this room. It may read all of the webhook's pending deletions in the shard.
+pub(crate) fn awaits_deletion<R: Rows>(
+    rows: &R,
+    webhook: &ConsumerId,
+    life: LifeId,
+) -> Result<bool, RowsError> {
+    let Some(room) = read::life(rows, life)? else { return Ok(false) };
+    DeletedRoom::any(rows, webhook, |deleted| reaches(deleted, &room))
+}
+
+/// Whether a receiver would apply the deletion to items of this room.
+fn reaches(deleted: &DeletedRoom, room: &RoomInfo) -> bool {
+    deleted.name == room.room && room.created <= deleted.time
+}

@@ -1,0 +1,160 @@
+//! The claim: **no deletion follows an item of a room that has returned under its name, and the receiver still removes what is gone**.
+
+use roomkeeper_room::transfer::{Header, Record, Records, Step};
+use roomkeeper_room::{Command, Import, Outcome};
+use roomkeeper_webhooks::Webhook;
+
+use crate::deletions::{delete, undelivered};
+use crate::fixture::{Fixture, OK, Running, pass, status};
+
+/// Longer than any delay between two attempts.
+const RECOVERY_S: u64 = 900;
+
+struct Export {
+    room: &'static str,
+    header: Header,
+    records: Vec<Record>,
+}
+
+fn export(node: &Fixture, room: &'static str) -> Export {
+    let rows = node.snapshot();
+    let mut reader = Records::open(&rows, &room.parse().unwrap()).unwrap().unwrap();
+    let header = reader.header();
+    let mut records = vec![Record::Lineage(reader.lineage(&rows).unwrap())];
+    while let Some(page) = reader.page(&rows, usize::MAX).unwrap() {
+        records.extend(page);
+    }
+    Export { room, header, records }
+}
+
+/// An undelete applies the same steps.
+fn import(node: &Fixture, Export { room, header, records }: Export) {
+    let apply = |step: Step| {
+        node.apply(Command::Import(Import {
+            room: room.parse().unwrap(),
+            placed: false,
+            step: step.encode(),
+        }))
+    };
+    let Outcome::Staged { life } = apply(Step::Begin { header, replace: false }) else {
+        panic!("the import has not begun")
+    };
+    apply(Step::Add { life, before: 0, records });
+    apply(Step::Finish { life, replace: false });
+}
+
+/// The accepted items of a room: `deletion`, or a message's offset.
+fn accepted(node: &Fixture, room: &str) -> Vec<String> {
+    let requests = node.receiver.seen().into_iter().filter(|it| it.is_accepted && it.data["room"] == room);
+    let items = requests.flat_map(|it| it.data["items"].as_array().unwrap().clone());
+    items
+        .map(|item| item["kind"].as_str().map_or_else(|| item["offset"].to_string(), str::to_owned))
+        .collect()
+}
+
+/// The receiver has accepted the two messages of the room `a`, and the cursor says so.
+async fn delivered_room() -> (Fixture, Webhook, Running) {
+    let node = Fixture::new();
+    let webhook = node.webhook("*").await;
+    let running = node.run(&webhook);
+    node.publish("a", 2);
+    pass(3).await;
+    (node, webhook, running)
+}
+
+/// Lets the receiver recover. It accepts messages first, so that only the node can keep a deletion ahead of them.
+async fn recover(node: &Fixture) {
+    let is_deletion = |item: &serde_json::Value| item["kind"] == "deletion";
+    node.receiver.answer_items(move |items| if items.iter().any(is_deletion) { status(500) } else { OK });
+    pass(RECOVERY_S).await;
+    node.receiver.answer(|_| OK);
+    pass(RECOVERY_S).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletions_that_leave_nothing_to_remove_are_dropped_also_after_a_failover() {
+    for has_failover in [false, true] {
+        let (node, webhook, mut _running) = delivered_room().await;
+        node.receiver.answer(|_| status(500));
+        node.publish("a", 1);
+        let saved = export(&node, "a");
+        delete(&node, "a", &webhook);
+        pass(1).await;
+        node.publish("a", 5);
+        delete(&node, "a", &webhook);
+        pass(1).await;
+        import(&node, saved);
+        if has_failover {
+            _running = node.run(&webhook);
+        }
+        node.publish("a", 1);
+        recover(&node).await;
+        assert_eq!(accepted(&node, "a"), ["1", "2", "3", "4"]);
+        assert_eq!(undelivered(&node, &webhook), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_of_another_room_that_the_receiver_knows_precedes_the_returned_one() {
+    for has_failover in [false, true] {
+        let (node, webhook, mut _running) = delivered_room().await;
+        let saved = export(&node, "a");
+        delete(&node, "a", &webhook);
+        pass(1).await;
+        node.publish("a", 1);
+        pass(3).await;
+        node.receiver.answer(|_| status(500));
+        delete(&node, "a", &webhook);
+        pass(1).await;
+        import(&node, saved);
+        if has_failover {
+            _running = node.run(&webhook);
+        }
+        node.publish("a", 1);
+        recover(&node).await;
+        assert_eq!(accepted(&node, "a"), ["1", "2", "deletion", "1", "deletion", "3"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_precedes_an_import_that_lacks_delivered_items() {
+    let (node, webhook, _running) = delivered_room().await;
+    let saved = export(&node, "a");
+    node.publish("a", 1);
+    pass(3).await;
+    node.receiver.answer(|_| status(500));
+    delete(&node, "a", &webhook);
+    import(&node, saved);
+    node.publish("a", 1);
+    recover(&node).await;
+    assert_eq!(accepted(&node, "a"), ["1", "2", "3", "deletion", "3"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_room_neither_waits_for_a_deletion_nor_cancels_it() {
+    let (node, webhook, _running) = delivered_room().await;
+    node.receiver.answer(|_| status(500));
+    delete(&node, "a", &webhook);
+    node.publish("a", 1);
+    recover(&node).await;
+    assert_eq!(accepted(&node, "a"), ["1", "2", "1", "deletion"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_rooms_leave_their_deletions_a_place_in_the_backlog() {
+    let mut node = Fixture::new();
+    node.rooms_max = 4;
+    let webhook = node.webhook("*").await;
+    let rooms = ["a", "b", "c", "d", "e", "f"];
+    for room in rooms {
+        node.publish(room, 1);
+        let saved = export(&node, room);
+        delete(&node, room, &webhook);
+        import(&node, saved);
+    }
+    let _running = node.run(&webhook);
+    pass(60).await;
+    for room in rooms {
+        assert_eq!(accepted(&node, room), ["1"], "{room}");
+    }
+}
