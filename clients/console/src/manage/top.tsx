@@ -1,9 +1,10 @@
-import { type FormEvent, type ReactNode, useEffect, useMemo, useState } from "react";
+import { type ReactNode, useEffect, useMemo, useState } from "react";
 
 import { toRoom } from "../route.js";
 import { Icon } from "../ui/icon.js";
 import { NodeTag } from "../ui/node-tag.js";
 import { count } from "../ui/numbers.js";
+import { PrefixFilter } from "../ui/prefix-filter.js";
 import { Problem } from "../ui/problem.js";
 import { useEndpoint } from "../use-address.js";
 import { useAnswer } from "../use-answer.js";
@@ -26,10 +27,6 @@ export function Top(): ReactNode {
       document.title = "Roomkeeper";
     };
   }, []);
-  const filter = (event: FormEvent<HTMLFormElement>) => {
-    event.preventDefault();
-    setPrefix(String(new FormData(event.currentTarget).get("prefix")).trim());
-  };
   return (
     <div className="top">
       <header>
@@ -39,17 +36,7 @@ export function Top(): ReactNode {
         <h1>Busiest rooms and users</h1>
       </header>
       <div className="top-body">
-        <form className="field-row" onSubmit={filter}>
-          <input
-            name="prefix"
-            aria-label="Prefix of room names"
-            placeholder="Prefix of room names"
-            maxLength={128}
-            autoComplete="off"
-            spellCheck={false}
-          />
-          <button type="submit">Filter</button>
-        </form>
+        <PrefixFilter onFilter={setPrefix} />
         <Problem error={error} />
         {activity ? <Tables activity={activity} /> : error === undefined && <p className="hint">Measuring for five seconds …</p>}
       </div>

@@ -1,6 +1,7 @@
-import { type FormEvent, type ReactNode, useCallback, useEffect, useState } from "react";
+import { type ReactNode, useCallback, useEffect, useState } from "react";
 
 import { count, size } from "../ui/numbers.js";
+import { PrefixFilter } from "../ui/prefix-filter.js";
 import { Problem } from "../ui/problem.js";
 import { exactly, iso } from "../ui/time.js";
 import { useAnswer } from "../use-answer.js";
@@ -25,10 +26,6 @@ export function TrashPage(): ReactNode {
   useEffect(() => {
     document.title = "Deleted rooms · Roomkeeper";
   }, []);
-  const filter = (event: FormEvent<HTMLFormElement>) => {
-    event.preventDefault();
-    setPrefix(String(new FormData(event.currentTarget).get("prefix")).trim());
-  };
   const finish = (text: string) => {
     setChoice(undefined);
     setResult(text);
@@ -44,17 +41,7 @@ export function TrashPage(): ReactNode {
           This cluster deletes rooms at once. <code>roomkeeper room keep-deleted on</code> keeps them for a day.
         </p>
       )}
-      <form className="field-row" onSubmit={filter}>
-        <input
-          name="prefix"
-          aria-label="Prefix of room names"
-          placeholder="Prefix of room names"
-          maxLength={128}
-          autoComplete="off"
-          spellCheck={false}
-        />
-        <button type="submit">Filter</button>
-      </form>
+      <PrefixFilter onFilter={setPrefix} />
       <Problem error={error} needs="the role operator" />
       <p role="status">{result}</p>
       {listing?.rooms.length === 0 && <p className="hint">No deleted room is kept{prefix && " with that prefix"}.</p>}
