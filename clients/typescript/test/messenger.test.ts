@@ -183,7 +183,7 @@ it("a blocked user's messages and replies neither lift a line nor end its archiv
   troll.room(archived).send("Reply", { ref, thread: true });
   await expect.poll(() => ann.line(archived)?.threadUnread).toBe(1);
   await expect.poll(() => standing(ann)).toEqual(before);
-  const unreadInAll = () => ann.lines().reduce((sum, { unread }) => sum + unread, 0);
+  const unreadInAll = () => ann.client.grantedRooms.getSnapshot().rooms.reduce((sum, { unread }) => sum + unread, 0);
   const unreadBefore = unreadInAll();
   for (let count = 0; count < 30; count++) for (const room of [archived, older]) troll.room(room).send("Spam");
   await expect.poll(unreadInAll).toBe(unreadBefore + 60);
@@ -254,4 +254,47 @@ it("only first grants and revocations are arrivals and departures", () => {
   });
   const found = membershipChanges(changes as never, new Set(["troll"]));
   expect(found.map(({ kind, offset }) => `${kind} ${offset}`)).toEqual(["joined 0", "left 3", "joined 4"]);
+});
+
+it("a line counts neither the messages nor the mentions of a blocked user", async () => {
+  const { user, ann, bob, say, rooms } = await setUp([{}]);
+  const [group] = rooms;
+  const troll = start(`troll-${user}`).client;
+  await bob.room(group).grant(`troll-${user}`);
+  async function spam(count: number): Promise<void> {
+    for (let sent = 0; sent < count; sent++) troll.room(group).send("Spam", { mentions: { users: [user] } });
+    await troll.outbox.drained();
+  }
+  const countsOf = (device: typeof ann) => ({
+    all: device.client.grantedRooms.getSnapshot().rooms[0]?.unread,
+    unread: device.line(group)?.unread,
+    mentions: device.line(group)?.mentions,
+  });
+  await spam(2);
+  bob.room(group).send("Look", { mentions: { users: [user] } });
+  await expect.poll(() => countsOf(ann)).toEqual({ all: 4, unread: 4, mentions: 3 });
+  const blocks = ann.client.room(`~${user}:blocks`);
+  blocks.send({ users: [`troll-${user}`] });
+  for (const device of [ann, start(user)]) await expect.poll(() => countsOf(device)).toEqual({ all: 4, unread: 2, mentions: 1 });
+
+  const shown = new Set<number | undefined>();
+  const stop = ann.subscribe(() => shown.add(ann.line(group)?.unread));
+  await spam(3);
+  await expect.poll(() => countsOf(ann)).toEqual({ all: 7, unread: 2, mentions: 1 });
+  stop();
+  expect([...shown]).toEqual([2]);
+  await say(group);
+  await expect.poll(() => countsOf(ann)).toEqual({ all: 8, unread: 3, mentions: 1 });
+
+  // The blocked user's earlier messages are read now, so they are no longer subtracted.
+  const window = ann.client.room(group).window();
+  window.subscribe(() => {});
+  await expect.poll(() => window.getSnapshot().unread).toBe(8);
+  window.markRead();
+  await expect.poll(() => countsOf(ann).all).toBe(0);
+  await say(group);
+  await spam(1);
+  await expect.poll(() => countsOf(ann)).toEqual({ all: 2, unread: 1, mentions: undefined });
+  blocks.send({ users: [] });
+  await expect.poll(() => countsOf(ann)).toEqual({ all: 2, unread: 2, mentions: 1 });
 });

@@ -5,7 +5,7 @@ import type { Json } from "../types/values.js";
 import type { Activity } from "./activity.js";
 import { hiddenIn, isDirect, isFrom } from "./hidden.js";
 
-/** A conversation of the user. `last` is missing if its sender is hidden. */
+/** A conversation of the user. `last` is missing if its sender is hidden, and `unread` and `mentions` leave such senders out. */
 export interface Line extends RoomInfo {
   /** `none`: the other user has opened this direct conversation, and not written yet. It still opens by link. */
   readonly folder: "inbox" | "archive" | "none";

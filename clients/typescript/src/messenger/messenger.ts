@@ -10,6 +10,7 @@ import { hiddenIn, NOBODY } from "./hidden.js";
 import { internalsOf } from "./internals.js";
 import { byInboxOrder, type Line, type LineContext, progressOf, type Setting, toLine, unsentByRoom } from "./lines.js";
 import { OwnRooms } from "./own-rooms.js";
+import { UnreadCounts, withCounts } from "./unread.js";
 
 const RETRY_MS = 5000;
 const LOADING_INTERVAL_MS = 200;
@@ -45,7 +46,9 @@ export function messengerOf(client: Client): Messenger {
 }
 
 const hasSameFields = (one: Line, other: Line): boolean =>
-  one.last === other.last && Object.entries(one).every(([name, value]) => value === other[name as keyof Line]);
+  one.last === other.last &&
+  Object.keys(one).length === Object.keys(other).length &&
+  Object.entries(one).every(([name, value]) => value === other[name as keyof Line]);
 
 const pause = (): Promise<void> => new Promise((resolve) => background(resolve, RETRY_MS));
 
@@ -61,6 +64,7 @@ class MessengerState {
   #own: OwnRooms | undefined;
   #stopOwn: Unsubscribe | undefined;
   #activities = new Activities();
+  #counts = new UnreadCounts();
   #isReading = false;
   #isMuting = false;
   #isChangeDue = false;
@@ -109,7 +113,7 @@ class MessengerState {
     const user = internalsOf(this.client).account?.user ?? greeted;
     this.#follow(this.#stops.length > 0 && status !== "signed-out" ? user : undefined);
     this.#store.changed();
-    if (status === "online" && this.#user !== undefined) void this.#readActivity();
+    if (status === "online" && this.#user !== undefined) void this.#readRoom(this.#user);
     const own = this.#own;
     if (status !== "online" || !own?.settings.isWritable) return;
     const inbox = this.client.grantedRooms.getSnapshot();
@@ -123,6 +127,7 @@ class MessengerState {
     this.#stopOwn?.();
     this.#user = user;
     this.#activities = new Activities();
+    this.#counts = new UnreadCounts();
     this.#own = user === undefined ? undefined : OwnRooms.of(this.client, user);
     this.#stopOwn = this.#own?.subscribe(this.#changed);
   }
@@ -175,14 +180,17 @@ class MessengerState {
   }
 
   /** Reads one room at a time. */
-  async #readActivity(): Promise<void> {
+  async #readRoom(user: string): Promise<void> {
     const { connection } = internalsOf(this.client);
     if (this.#isReading || !connection) return;
     const blocked = this.#own?.blocked ?? NOBODY;
-    const room = this.client.grantedRooms.getSnapshot().rooms.find((each) => this.#activities.needsRead(each, hiddenIn(each, blocked)));
-    if (!room) return;
+    const { rooms } = this.client.grantedRooms.getSnapshot();
+    const uncounted = rooms.find((room) => this.#counts.needsRead(room, hiddenIn(room, blocked)));
+    const unknown = rooms.find((room) => this.#activities.needsRead(room, hiddenIn(room, blocked)));
+    if (!uncounted && !unknown) return;
     this.#isReading = true;
-    await this.#activities.read(connection, room, hiddenIn(room, blocked)).catch(pause);
+    if (uncounted) await this.#counts.read(connection, uncounted, user, hiddenIn(uncounted, blocked)).catch(pause);
+    if (unknown) await this.#activities.read(connection, unknown, hiddenIn(unknown, blocked)).catch(pause);
     this.#isReading = false;
     this.#changed();
   }
@@ -198,14 +206,16 @@ class MessengerState {
       setting: (setting, room) => own?.settings.get(setting, room),
     };
     const ranked = rooms.map((room) => {
-      const activity = this.#activities.of(room, hiddenIn(room, context.blocked));
-      const current = toLine(room, activity, context);
+      const hidden = hiddenIn(room, context.blocked);
+      const activity = this.#activities.of(room, hidden);
+      const current = toLine(withCounts(room, this.#counts.of(room, hidden)), activity, context);
       const known = this.#lines.get(room);
       const line = known && hasSameFields(current, known) ? known : current;
       this.#lines.set(room, line);
       return { line, activity };
     });
     this.#activities.keepOnly(rooms);
+    this.#counts.keepOnly(rooms);
     const lines = ranked.sort(byInboxOrder).map(({ line }) => line);
     return { status, ...(error && { error }), lines, blocked: context.blocked, canOrganize: this.#canOrganize };
   }
