@@ -30,3 +30,27 @@ it("finds the current text in one room and across rooms, page by page", async ()
   expect(await all(client.search("deploy -today", { prefix, author: "ann", fromTime: 1, fields: [""] }))).toEqual(["deploy elsewhere"]);
   await expect(room.search("x".repeat(70_000)).loadMore()).rejects.toMatchObject({ retry: false });
 });
+
+it("drops the hits that another client has redacted or deleted in rooms that are not open", async () => {
+  await allReady();
+  const ann = createClient({ url: url(), user: "ann", WebSocket });
+  const bob = createClient({ url: url(), user: "bob", WebSocket });
+  for (const client of [ann, bob]) onTestFinished(client.close);
+  const prefix = newRoom();
+  const [room, other] = [bob.room(`${prefix}-a`), bob.room(`${prefix}-b`)];
+  other.send("deploy elsewhere");
+  const redacted = room.send("deploy secret");
+  await bob.outbox.drained();
+  // Hits are checked from the newest on, so these two have been checked when the others are gone.
+  const ref = room.send("deploy root");
+  room.send("deploy reply", { ref, thread: true });
+  await bob.outbox.drained();
+  const search = ann.search("deploy", { prefix });
+  expect(await all(search)).toHaveLength(4);
+
+  room.redact(redacted);
+  await bob.outbox.drained();
+  await bob.deleteRoom(other.name);
+  onTestFinished(search.subscribe(() => {}));
+  await expect.poll(() => search.getSnapshot().hits.map(({ message }) => message.data)).toEqual(["deploy reply", "deploy root"]);
+});

@@ -71,3 +71,49 @@ it("fails in a cluster without search", async () => {
   server.features.pop();
   await expect((await page()).room.search("secret").loadMore()).rejects.toThrow("the server does not support search: upgrade it");
 });
+
+it("loses the hits that are gone from rooms that it does not follow, but none in an outage", async () => {
+  pages = [["kept", "redacted", "trimmed", "revoked", "unavailable"]];
+  const respond = server.respond!;
+  let reads = 0;
+  server.respond = (command, fields) => {
+    if (command !== "page") return respond(command, fields);
+    reads++;
+    const { id } = fields.from as unknown as { id: string };
+    if (id === "trimmed") throw new Refusal("not_found");
+    if (id === "revoked") throw new Refusal("forbidden");
+    if (id === "unavailable") throw new Refusal("unavailable", "no owner", true);
+    return { items: [{ id, from: "ann", ...(id === "redacted" ? { redacted: true } : { data: id }) }] };
+  };
+  const search = connect().search("secret");
+  const unsubscribe = search.subscribe(() => {});
+  await pass();
+  expect([texts(search).length, reads]).toEqual([5, 0]);
+  await vi.advanceTimersByTimeAsync(31_000);
+  expect([texts(search), reads]).toEqual([["kept", "unavailable"], 5]);
+  unsubscribe();
+  await vi.advanceTimersByTimeAsync(120_000);
+  expect(reads).toBe(5);
+  search.subscribe(() => {});
+  await pass();
+  expect(reads).toBe(7);
+});
+
+it("checks a long list of hits in turns", async () => {
+  pages = [Array.from({ length: 150 }, (_, n) => `secret ${n}`)];
+  const respond = server.respond!;
+  const checked: string[] = [];
+  server.respond = (command, fields) => {
+    if (command !== "page") return respond(command, fields);
+    const { id } = fields.from as unknown as { id: string };
+    checked.push(id);
+    return { items: [{ id, from: "ann", data: id }] };
+  };
+  connect()
+    .search("secret")
+    .subscribe(() => {});
+  await vi.advanceTimersByTimeAsync(45_000);
+  expect(checked.length).toBe(100);
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(new Set(checked).size).toBe(150);
+});

@@ -7,6 +7,7 @@ import { RoomkeeperError } from "../types/errors.js";
 import type { Search, SearchHit, SearchOptions, SearchSnapshot } from "../types/search.js";
 import type { Commands, Target } from "../wire/protocol.js";
 import type { Reader } from "../wire/rows.js";
+import { HitChecks } from "./hit-checks.js";
 import { toPreview } from "./listing.js";
 
 type Selector = (hit: SearchHit<unknown>) => boolean;
@@ -46,6 +47,7 @@ export class Searches {
 class RunningSearch<T> {
   readonly api: Search<T>;
   readonly #store: Store<SearchSnapshot<T>>;
+  readonly #checks: HitChecks;
   #snapshot: SearchSnapshot<T> = { status: "idle", hits: [], hasMore: false };
   /** Who found the hits. */
   #user: string | undefined;
@@ -63,6 +65,11 @@ class RunningSearch<T> {
     this.#store = new Store(
       () => this.#snapshot,
       (used) => this.#use(used),
+    );
+    this.#checks = new HitChecks(
+      host.connection,
+      () => this.#snapshot.hits,
+      (gone) => this.remove((hit) => hit === gone),
     );
     this.api = { subscribe: this.#store.subscribe, getSnapshot: this.#store.getSnapshot, loadMore: () => this.#loadMore() };
   }
@@ -87,8 +94,10 @@ class RunningSearch<T> {
     if (used) {
       this.host.used.add(this);
       this.start();
+      this.#checks.start();
       return;
     }
+    this.#checks.stop();
     this.host.used.delete(this);
     if (this.#load) this.#show({ status: this.#snapshot.hits.length > 0 ? "ready" : "idle" });
     this.#load = undefined;
