@@ -329,6 +329,23 @@ fn failed_restore_leaves_no_permission_to_found_a_cluster_and_can_be_repeated() 
 }
 
 #[test]
+fn restore_with_a_key_warns_if_new_backups_get_none() {
+    for (flags, is_warned) in [
+        ("--key-file old.key --backup-place saved", true),
+        ("--key-file old.key --backup-place saved --backup-key-file old.key", false),
+        ("--key-file old.key", false),
+        ("--backup-place saved", false),
+    ] {
+        let machine = Machine::new();
+        fs::write(machine.path("old.key"), "0f".repeat(32)).unwrap();
+        // The set-up is written before the backup is read.
+        let (_, said) = machine.run(&format!("roomkeeper init $HOST --restore nowhere {flags}"));
+        assert!(said.contains("nothing was restored"), "{flags}: {said}");
+        assert_eq!(said.contains("encrypted, but new ones will not be"), is_warned, "{flags}: {said}");
+    }
+}
+
+#[test]
 fn first_peer_founds_no_empty_cluster_after_a_failed_restore() {
     let machine = Machine::new();
     fs::create_dir(machine.path("keys")).unwrap();
