@@ -109,10 +109,18 @@ async fn read_only_cluster_says_so_and_waits_with_its_schedule_and_its_restore_i
     cluster.stop(0).await.unwrap();
     cluster.start_unready_with(0, &[("ROOMKEEPER_BACKUP_PLACE", scheduled.to_str().unwrap())]).unwrap();
     cluster.wait_ready().await.unwrap();
-    for command in [&["status"][..], &["doctor"], &["room", "publish", "lobby", "refused"]] {
+    for command in [
+        &["status"][..],
+        &["doctor"],
+        &["room", "publish", "lobby", "refused"],
+        &["room", "delete", "lobby", "--yes"],
+        &["room", "rollback", "lobby", "01890a5d-ac96-774b-bcce-b302099a8057"],
+        &["user", "erase", "ann", "--yes"],
+    ] {
         let (code, said) = cluster.roomkeeper(command).await.unwrap();
         assert!(code != 0 && said.contains("`roomkeeper read-only off`"), "{command:?}: {said}");
     }
+    assert!(!run(&cluster, &["user", "erased"]).await.contains("ann"));
     let last = back_up(&cluster, &place).await;
 
     let restored = restore(&place, &last, 2).await;

@@ -88,9 +88,14 @@ pub(crate) async fn run(command: ReadOnlyCommand) -> Result<u8> {
     Ok(FINE)
 }
 
-/// Earlier releases lack the route. The other requests of `doctor` report a cluster that does not answer.
+/// Whether a node says that the cluster is read-only. Earlier releases lack the route, and the caller's other requests report a
+/// cluster that does not answer.
+pub(crate) async fn is_on(admin: &AdminArgs, connect: &ConnectArgs) -> bool {
+    admin.get::<Status>(connect, PATH).await.is_ok_and(|status| status.read_only)
+}
+
 pub(crate) async fn diagnose_at(admin: &AdminArgs, connect: &ConnectArgs) -> Option<Finding> {
-    let Status { read_only } = admin.get(connect, PATH).await.ok()?;
+    let read_only = is_on(admin, connect).await;
     let text = "The cluster is read-only: writes, timers, webhooks, retention and scheduled backups wait.";
     let advice =
         "That is right while another cluster replaces this one. Otherwise run `roomkeeper read-only off`.";

@@ -31,7 +31,7 @@ use roomkeeper_client::{Client, LocalCopy, RoomDetails, RoomInfo};
 use serde_json::json;
 
 use self::conversation::{meta_json, title};
-use self::outage::unless_outage;
+use self::outage::{unless_outage, until_outage};
 use self::own_rooms::Retry;
 use self::tail::{members_json, since};
 use crate::cli::admin::AdminArgs;
@@ -357,7 +357,8 @@ async fn delete(
         let warning = format!("deleting {room} loses all its messages");
         confirm_by_name(&room, &warning, &format!("Delete {room} and all its messages?"))?;
     }
-    if let Err(refusal) = client.room(room.clone()).delete().await {
+    let handle = client.room(room.clone());
+    if let Err(refusal) = until_outage(&handle, handle.delete()).await? {
         Retry { admin, connect, room: &room, refusal }.delete().await?;
     }
     println!("{room} deleted");

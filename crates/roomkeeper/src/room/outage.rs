@@ -12,19 +12,26 @@ use tokio::time::sleep;
 /// How long a full owner may take to hand the room to a node with space.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 
-/// Waits for a write to `room`, unless an outage refuses it twice, [`HAND_OVER_MAX`] apart.
+/// Waits for a write to `room`, unless the read-only mode refuses it, or a full disk does so twice, [`HAND_OVER_MAX`] apart.
 pub(super) async fn unless_outage<T>(
     room: &Room,
     write: impl Future<Output = Result<T, Error>>,
 ) -> Result<T> {
+    Ok(until_outage(room, write).await??)
+}
+
+/// The same, but only an outage is the outer error.
+pub(super) async fn until_outage<T>(room: &Room, write: impl Future<Output = T>) -> Result<T> {
     let lasting = async {
-        next_refusal(room).await?;
+        if next_refusal(room).await? == Cause::ReadOnly {
+            return Some(Cause::ReadOnly);
+        }
         sleep(HAND_OVER_MAX).await;
         next_refusal(room).await
     };
     tokio::select! {
         biased;
-        result = write => Ok(result?),
+        result = write => Ok(result),
         Some(cause) = lasting => match cause {
             Cause::ReadOnly => bail!("{}", read_only::NOTICE),
             _ => bail!("{}: `roomkeeper status` names the node and the remedy", SubmitError::DiskFull),

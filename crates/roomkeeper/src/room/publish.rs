@@ -295,7 +295,8 @@ pub(super) async fn confirm(client: &Client, HoldArgs { room, ids }: HoldArgs) -
 
 /// Drops a hold.
 pub(super) async fn rollback(client: &Client, HoldArgs { room, ids }: HoldArgs) -> Result<()> {
-    client.room(room).rollback(ids).await?;
+    let room = client.room(room);
+    unless_outage(&room, room.rollback(ids)).await?;
     println!("rolled back");
     Ok(())
 }

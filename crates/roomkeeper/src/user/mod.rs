@@ -6,9 +6,10 @@ mod schedule;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Error, Result};
+use anyhow::{Context, Error, Result, bail};
 use clap::{Args, Subcommand};
 use reqwest::{Method, Response};
+use roomkeeper_cluster::read_only::NOTICE;
 use roomkeeper_erasure::{Download, ERASURES_PATH, EraseRequest, Erasure, erasure_path, export_path};
 use roomkeeper_types::UserId;
 use serde::Serialize;
@@ -17,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, admin_answer, admin_url, input, print};
+use crate::read_only;
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long `erase` keeps asking for progress while no node answers.
@@ -101,6 +103,9 @@ pub(crate) async fn run(UserArgs { command, connect }: UserArgs) -> Result<u8> {
                 eprintln!("warning: {name} is one user's name. Separate several users by blanks");
             }
             let cluster = (&admin, &connect);
+            if delay.is_none() && read_only::is_on(&admin, &connect).await {
+                bail!("no erasure was begun: {NOTICE}");
+            }
             if !yes {
                 confirm::confirm(cluster, &names, delay).await?;
             }
@@ -174,6 +179,9 @@ async fn erase((admin, connect): Cluster<'_>, names: &[UserId], revoke_for: Dura
                 Ok(now) if now.began >= known.began => (known, answered) = (now, Instant::now()),
                 Err(error) if answered.elapsed() > SILENCE_MAX => return Err(error),
                 Ok(_) | Err(_) => {}
+            }
+            if known.finished.is_none() && read_only::is_on(admin, connect).await {
+                bail!("the erasure of {} has begun, and waits: {NOTICE}", known.user);
             }
         }
         known.report().iter().for_each(|line| println!("{line}"));
