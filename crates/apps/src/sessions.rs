@@ -152,7 +152,7 @@ impl Sessions {
     fn room_options(&self, room: &RoomName) -> RoomOptions {
         let config = self.rooms.config();
         let defaults = RoomOptions::from(config.defaults_of(room));
-        let is_granted = config.granted_rooms.iter().any(|pattern| pattern.matches(room));
+        let is_granted = config.is_granted_by_name(room);
         let least = |default: Option<u64>, most| Some(default.map_or(most, |default| default.min(most)));
         RoomOptions {
             retain_messages: least(defaults.retain_messages, MESSAGES_MAX),

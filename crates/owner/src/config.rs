@@ -260,6 +260,12 @@ impl GatewayConfig {
         let rule = self.retention.iter().find(|rule| rule.rooms.matches(room));
         rule.map_or(self.room_defaults, |rule| rule.over(self.room_defaults))
     }
+
+    /// Whether `granted_rooms` lists this name.
+    #[must_use]
+    pub fn is_granted_by_name(&self, room: &RoomName) -> bool {
+        self.granted_rooms.iter().any(|pattern| pattern.matches(room))
+    }
 }
 
 /// Whether the text is `*`, `null` (the origin of a local file) or a URL without a path.

@@ -16,6 +16,7 @@ mod data_owner;
 mod dev;
 mod doctor;
 mod events;
+mod exposure;
 mod files;
 mod limit;
 mod login;

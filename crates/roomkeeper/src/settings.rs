@@ -34,12 +34,19 @@ struct Report {
 }
 
 #[derive(Serialize, Deserialize)]
-struct NodeSettings {
-    node: NodeId,
-    settings: Vec<Shown>,
+pub(crate) struct NodeSettings {
+    pub(crate) node: NodeId,
+    pub(crate) settings: Vec<Shown>,
     /// Why they are unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
+    pub(crate) error: Option<String>,
+}
+
+impl NodeSettings {
+    /// `None` if the setting is unset or unknown.
+    pub(crate) fn value(&self, key: &str) -> Option<&Value> {
+        self.settings.iter().find(|shown| shown.key == key)?.value.as_ref()
+    }
 }
 
 /// What a node tells operators and new machines of its configuration.
@@ -159,7 +166,7 @@ fn text(value: Option<&Value>) -> String {
     value.map_or_else(|| "unset".to_owned(), ToString::to_string)
 }
 
-fn list(nodes: &[NodeId]) -> String {
+pub(crate) fn list(nodes: &[NodeId]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
@@ -190,26 +197,9 @@ pub(crate) async fn diagnose_at(admin: &AdminArgs, connect: &ConnectArgs) -> Res
     Ok(differences(&nodes)
         .into_iter()
         .map(problem)
-        .chain(unseparated_visitors(&nodes))
+        .chain(crate::exposure::diagnose(&nodes))
         .chain(of_outbound)
         .collect())
-}
-
-/// Warns of nodes that give Centrifuge's visitors the scopes of users. A note, as the backend may sign no tokens for visitors.
-fn unseparated_visitors(nodes: &[NodeSettings]) -> Option<Finding> {
-    let is_affected = |node: &&NodeSettings| {
-        let value = |key: &str| node.settings.iter().find(|shown| shown.key == key)?.value.as_ref();
-        value("centrifuge.enabled").and_then(Value::as_bool) == Some(true)
-            && value("centrifuge.scopes").and_then(Value::as_array).is_some_and(|scopes| !scopes.is_empty())
-            && value("centrifuge.visitor_scopes").is_none()
-    };
-    let affected: Vec<NodeId> = nodes.iter().filter(is_affected).map(|it| it.node).collect();
-    let text = format!(
-        "centrifuge.visitor_scopes is unset on {}, so a token without a user (sub) gets all of centrifuge.scopes.",
-        list(&affected)
-    );
-    let advice = "Set it to the scopes that signed-out visitors may have, or to [], and restart the nodes.";
-    (!affected.is_empty()).then(|| Finding::problem(Topic::Settings, &affected, text, advice).into_note())
 }
 
 fn differences(nodes: &[NodeSettings]) -> Vec<String> {
@@ -239,23 +229,6 @@ fn without_places(value: Value) -> Value {
 mod tests {
     use super::*;
     use crate::config::load_with_origins;
-
-    #[test]
-    fn visitors_with_the_scopes_of_users_are_named_until_they_have_their_own() {
-        let flags = [
-            ("centrifuge.enabled", "true"),
-            ("centrifuge.scopes", "[{ rooms = '*', actions = ['subscribe'] }]"),
-            ("centrifuge.visitor_scopes", "[]"),
-        ];
-        let is_named = |count: usize| {
-            let flags = flags[..count].iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
-            let (config, origins) = load_with_origins(None, [], flags).unwrap();
-            let node =
-                NodeSettings { node: NodeId(1), settings: config.show(&origins).unwrap(), error: None };
-            unseparated_visitors(&[node]).is_some()
-        };
-        assert_eq!([0, 1, 2, 3].map(is_named), [false, false, true, false]);
-    }
 
     #[test]
     fn only_settings_that_should_be_equal_count_as_differences() {

@@ -11,7 +11,7 @@ use roomkeeper_types::NodeId;
 use serde::Serialize;
 
 use super::report::{Examination, HEARD_WITHIN, NodeReport, Port, Report, millis};
-use super::{backups, requests, shards};
+use super::{backups, exposure, requests, shards};
 
 /// A node whose pauses of the last minute add up to this is frozen or throttled.
 const PAUSED_MS: f64 = 1_000.0;
@@ -115,6 +115,7 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     let explained: BTreeSet<NodeId> = findings.iter().flat_map(|finding| finding.nodes.clone()).collect();
     for (&node, report) in &all {
         findings.extend(clock(node, report));
+        findings.extend(exposure::clock_jump(node, report));
         findings.extend(low_space(node, report));
         findings.extend(damaged_databases(node, report));
         findings.extend(requests::upload_space(node, report));
@@ -126,6 +127,7 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     }
     findings.extend(backups::schedule(&all, all.len() == examination.nodes.len()));
     findings.extend(backups::unencrypted(&all));
+    findings.extend(exposure::unreserved_names(&all));
     findings.extend(shards::outgrown(&all));
     findings.extend(jobs(&all));
     findings.extend(requests::slow_checks(&all));

@@ -7,6 +7,7 @@ mod backups;
 mod diagnose;
 #[cfg(test)]
 mod diagnose_test;
+mod exposure;
 mod monitor;
 mod report;
 mod requests;

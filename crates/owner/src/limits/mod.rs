@@ -105,7 +105,7 @@ const BYTES: Bound = Bound::new(Limit::ConnectionBytes, "bytes per second of one
 const CONNECTIONS: Bound = Bound::new(Limit::UserConnections, "connections of one user to this node");
 const REPLIES: Bound = Bound::new(Limit::UnreadBytes, "bytes for long replies that are awaited or unread");
 /// Without a setting, one user has at most this fraction of the connection slots that a node has for clients.
-const USER_PART: usize = 4;
+pub const USER_PART: usize = 4;
 /// When to retry a request for a long reply that was refused.
 const REPLIES_WAIT: Duration = Duration::from_secs(1);
 

@@ -1,5 +1,7 @@
 //! Creates a room: on request, or when a client joins or publishes to a missing one.
 
+use std::sync::Arc;
+
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_protocol::{Conversation, Create, CreateOk, Error, Publish};
 use roomkeeper_room::read::RoomInfo;
@@ -152,12 +154,17 @@ impl LocalRoom {
         }
         let reservation = self.admit_room(identity, members).await?;
         match self.submit_reserved(command, reservation).await? {
-            Outcome::Created { life, existed } => Ok(CreateOk {
-                owner: self.rooms.host.identity().node,
-                epoch: self.owned.epoch(),
-                life,
-                existed,
-            }),
+            Outcome::Created { life, existed } => {
+                if options.access == Access::Granted && self.rooms.is_unreserved(&self.name) {
+                    self.rooms.unreserved_channel.store(Some(Arc::new(self.name.clone())));
+                }
+                Ok(CreateOk {
+                    owner: self.rooms.host.identity().node,
+                    epoch: self.owned.epoch(),
+                    life,
+                    existed,
+                })
+            }
             other => Err(unexpected(&other)),
         }
     }

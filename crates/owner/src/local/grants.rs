@@ -113,7 +113,7 @@ impl LocalRoom {
 
     /// The access that the operator prescribes for a new room of this name. Private rooms have one user anyway.
     pub(super) fn access_by_name(&self) -> Access {
-        let is_named = self.rooms.config().granted_rooms.iter().any(|pattern| pattern.matches(&self.name));
+        let is_named = self.rooms.config().is_granted_by_name(&self.name);
         if is_named && self.name.user().is_none() { Access::Granted } else { Access::Token }
     }
 

@@ -1,0 +1,36 @@
+//! The findings about harms that a node cannot prevent by itself.
+
+use roomkeeper_text::duration_text;
+use roomkeeper_types::NodeId;
+
+use super::diagnose::{Finding, Reports, Topic};
+use super::report::Report;
+
+/// A jump of the clock that no other node has confirmed.
+pub(super) fn clock_jump(node: NodeId, report: &Report) -> Option<Finding> {
+    if report.clock_jump_ms == 0 {
+        return None;
+    }
+    let length = duration_text(report.clock_jump_ms.unsigned_abs() as f64);
+    let (text, harm) = if report.clock_jump_ms > 0 {
+        let text = format!("{node}'s clock has jumped {length} ahead, or the node was off for that long.");
+        (text, "retention deletes messages by that clock")
+    } else {
+        (format!("{node}'s clock has jumped {length} back."), "messages are stamped by that clock")
+    };
+    let advice = format!(
+        "If its clock is wrong (`timedatectl`), correct it or stop the node now: ten minutes after the jump, {harm}."
+    );
+    Some(Finding::problem(Topic::Clock, &[node], text, advice))
+}
+
+/// A note, because no user's token may have `create` for those names.
+pub(super) fn unreserved_names(reports: &Reports) -> Option<Finding> {
+    let affected: Vec<NodeId> =
+        reports.iter().filter(|(_, it)| it.has_unreserved_channel).map(|(node, _)| *node).collect();
+    let text = "Private channels are created under names that gateway.granted_rooms does not list. A join or publish that comes \
+                first, by a token with the action create, makes such a room open for good.";
+    let advice = "Add their pattern, such as \"group:*\", to gateway.granted_rooms on all nodes, or turn gateway.auto_create off.";
+    (!affected.is_empty())
+        .then(|| Finding::problem(Topic::Settings, &affected, text.to_owned(), advice).into_note())
+}
