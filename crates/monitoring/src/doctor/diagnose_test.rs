@@ -160,12 +160,12 @@ fn wrong_clock_and_warnings_are_named() {
 }
 
 #[test]
-fn unconfirmed_jump_of_a_clock_is_a_problem() {
+fn unconfirmed_jump_of_a_clock_is_a_problem_unless_a_downtime_explains_it() {
     for (jump_ms, words) in [(7_200_000, "ahead, or the node was off"), (-7_200_000, "back")] {
         let mut cluster = Cluster::new();
         cluster.report(1).clock_jump_ms = jump_ms;
         cluster.assert_only(Topic::Clock, &[1], words);
-        assert!(diagnose(&cluster.0)[0].is_problem);
+        assert_eq!(diagnose(&cluster.0)[0].is_problem, jump_ms < 0);
     }
 }
 
