@@ -28,7 +28,9 @@ test.each(["client", "react", "ui", "app", "ai", "backend"])("@roomkeeper/%s has
 
 test.each(["client", "react", "ai", "backend"])("each compiled file of @roomkeeper/%s maps to a source in the package", (name) => {
   const dist = join(installed(name), "dist");
-  const compiled = readdirSync(dist, { recursive: true, encoding: "utf8" }).filter((file) => /\.(js|ts)$/.test(file));
+  const files = readdirSync(dist, { recursive: true, encoding: "utf8" });
+  // The service worker is a bundle that users copy alone to their site, where a link to a map would be dead.
+  const compiled = files.filter((file) => /\.(js|ts)$/.test(file) && file !== "push-worker.js");
   expect(compiled).toContain("index.js");
   for (const map of compiled.map((file) => join(dist, `${file}.map`))) {
     const [source] = JSON.parse(readFileSync(map, "utf8")).sources;
