@@ -119,7 +119,7 @@ mod tests {
 
     use bytes::Bytes;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
-    use tokio::sync::watch;
+    use tokio::sync::oneshot;
     use tokio::time::{sleep, timeout};
     use tokio_util::io::InspectWriter;
 
@@ -130,7 +130,7 @@ mod tests {
     const FRAME_HEAD_BYTES: usize = 9;
 
     #[tokio::test(start_paused = true)]
-    async fn frames_of_tasks_that_are_woken_together_leave_in_one_write() {
+    async fn frames_of_tasks_that_run_one_after_the_other_leave_in_one_write() {
         let (near, _far) = duplex(1 << 20);
         let writes = Arc::new(Mutex::new(Vec::new()));
         let noted = writes.clone();
@@ -138,21 +138,24 @@ mod tests {
             coalesce(InspectWriter::new(near, move |bytes| noted.lock().push(bytes.len())));
         let (mut requests, connection) = h2::client::handshake(socket).await.unwrap();
         tokio::spawn(flusher.run(connection));
-        let burst = watch::Sender::new(());
+        // Each task wakes the next one, so the connection is polled between their frames.
+        let (begin, mut last_sent) = oneshot::channel();
         for _ in 0..16 {
             requests = requests.ready().await.unwrap();
             let request = http::Request::post("http://node/").body(()).unwrap();
             let (response, mut sending) = requests.send_request(request, false).unwrap();
-            let mut begun = burst.subscribe();
+            let (sent, next_turn) = oneshot::channel();
+            let turn = std::mem::replace(&mut last_sent, next_turn);
             tokio::spawn(async move {
-                begun.changed().await.unwrap();
+                turn.await.unwrap();
                 sending.send_data(Bytes::from(vec![0; 300]), false).unwrap();
+                sent.send(()).unwrap();
                 response.await
             });
         }
         sleep(IDLE).await;
         writes.lock().clear();
-        burst.send_replace(());
+        begin.send(()).unwrap();
         sleep(IDLE).await;
         assert_eq!(*writes.lock(), [16 * (FRAME_HEAD_BYTES + 300)]);
     }
