@@ -87,7 +87,8 @@ impl Batch {
 
 fn read_batch(bytes: &Bytes, rules: Rules) -> Result<(Batch, Vec<Digest>), Reason> {
     let mut entry = Reader::new(&bytes[1..]);
-    let (time, quotas) = (entry.time()?, read_quotas(&mut entry)?);
+    let time = entry.time()?;
+    let quotas = read_quotas(&mut entry)?;
     let commands = entry.list(COMMAND_MIN, |entry| read_command(entry, bytes))?;
     let batch = Batch { time, quotas, rules, commands };
     let digests = batch.read_digests(&mut entry)?;

@@ -98,7 +98,8 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
 }
 
 pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
-    let (time, life) = (bytes.time()?, bytes.life()?);
+    let time = bytes.time()?;
+    let life = bytes.life()?;
     let what = match bytes.u8()? {
         DUE_HOLD => DueKind::Hold(bytes.hold_id()?),
         DUE_ID => DueKind::Id(bytes.message_id()?),

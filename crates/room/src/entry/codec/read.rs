@@ -32,13 +32,18 @@ pub(super) fn read_command(entry: &mut Reader<'_>, bytes: &Bytes) -> Result<Comm
 pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Command, Reason> {
     match number {
         CREATE => {
-            let (room, from, exclusive) = (entry.room()?, entry.user()?, entry.flag()?);
+            let room = entry.room()?;
+            let from = entry.user()?;
+            let exclusive = entry.flag()?;
             let options = RoomOptions::default();
             Ok(Command::Create(Create { room, from, exclusive, options, placed: false, app: None }))
         }
         number @ (CREATE_WITH | CREATE_FOR_APP) => {
-            let (room, from) = (entry.room()?, entry.user()?);
-            let (exclusive, placed, options) = (entry.flag()?, entry.flag()?, entry.options()?);
+            let room = entry.room()?;
+            let from = entry.user()?;
+            let exclusive = entry.flag()?;
+            let placed = entry.flag()?;
+            let options = entry.options()?;
             let app = if number == CREATE_FOR_APP { Some(entry.app()?) } else { None };
             let create = Create { room, from, exclusive, options, placed, app };
             if is_plain(&create) {
@@ -64,7 +69,8 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         | PUBLISH_REFUSED) => Ok(Command::Publish(read_publish(entry, bytes, number)?)),
         number @ (HOLD | HOLD_WITH) => Ok(Command::Hold(read_hold(entry, bytes, number)?)),
         SET_OPTIONS => {
-            let (room, life) = (entry.room()?, entry.option(Reader::life)?);
+            let room = entry.room()?;
+            let life = entry.option(Reader::life)?;
             Ok(Command::SetOptions(SetOptions { room, life, change: read_change(entry)? }))
         }
         TRIM => Ok(Command::Trim(Trim { room: entry.room()?, life: entry.life()?, before: entry.offset()? })),
@@ -78,9 +84,13 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         CONFIRM => Ok(Command::Confirm(read_hold_ref(entry)?)),
         ROLLBACK => Ok(Command::Rollback(read_hold_ref(entry)?)),
         COMMIT => {
-            let (room, life) = (entry.room()?, entry.option(Reader::life)?);
-            let (consumer, user) = (entry.consumer()?, entry.user()?);
-            let (cursor, offset, reset) = (CursorId { user, consumer }, entry.offset()?, entry.flag()?);
+            let room = entry.room()?;
+            let life = entry.option(Reader::life)?;
+            let consumer = entry.consumer()?;
+            let user = entry.user()?;
+            let cursor = CursorId { user, consumer };
+            let offset = entry.offset()?;
+            let reset = entry.flag()?;
             Ok(Command::Commit(Commit { room, life, cursor, offset, reset }))
         }
         FORWARD => Ok(Command::Forward(Forward { room: entry.room()?, to: ShardId(entry.u32()?) })),
@@ -104,9 +114,12 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
 }
 
 fn read_publish(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Publish, Reason> {
-    let (room, life, from) = (entry.room()?, entry.option(Reader::life)?, entry.user()?);
+    let room = entry.room()?;
+    let life = entry.option(Reader::life)?;
+    let from = entry.user()?;
     let expect = entry.option(Reader::offset)?;
-    let (mut via, mut ran) = (Via::Client, None);
+    let mut via = Via::Client;
+    let mut ran = None;
     let with_grants = matches!(number, PUBLISH_WITH_GRANTS | PUBLISH_REFUSED);
     let of_app = with_grants || number == PUBLISH_OF_APP;
     let (create, placed) = match number {
@@ -119,7 +132,8 @@ fn read_publish(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Pub
         PUBLISH_WITH => (read_unusual(entry)?, entry.flag()?),
         _ => (read_usual(entry)?, number == PUBLISH_PLACED),
     };
-    let (messages, mut is_exempt) = (entry.messages(bytes)?, false);
+    let messages = entry.messages(bytes)?;
+    let mut is_exempt = false;
     if with_grants {
         is_exempt = entry.flag()?;
         match (entry.list(GrantChange::MIN_LEN, GrantChange::read)?, &mut ran) {
@@ -137,7 +151,9 @@ fn read_publish(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Pub
 }
 
 fn read_hold(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Hold, Reason> {
-    let (room, life, from) = (entry.room()?, entry.option(Reader::life)?, entry.user()?);
+    let room = entry.room()?;
+    let life = entry.option(Reader::life)?;
+    let from = entry.user()?;
     let hold_ms = entry.u64()?;
     let create = if number == HOLD_WITH { read_unusual(entry)? } else { read_usual(entry)? };
     let placed = entry.flag()?;
