@@ -83,7 +83,7 @@ async fn publishes_pass(file: &str, start: fn(&str, &Path) -> Process) {
     };
     output(&mut roomkeeper(&format!("init {host} --dir etc --nodes 1 --alias chat.example.com --no-start")));
     let _node = Process(roomkeeper("serve --config etc/roomkeeper.toml").spawn().unwrap());
-    let claims = "--sub ann --rooms * --actions all --role viewer";
+    let claims = "--sub a/b --rooms * --actions all --role viewer";
     let token = output(&mut roomkeeper(&format!("token create --key etc/token.key --kid main {claims}")));
     let roots = Roots::read(&folder.join("etc/ca.crt")).unwrap();
     let client = |url: String| {
@@ -121,10 +121,11 @@ async fn publishes_pass(file: &str, start: fn(&str, &Path) -> Process) {
     }
 
     let http = client(format!("https://{host}:7443/rk"));
+    // A balancer that decodes paths turns this user's own room into an unknown route.
+    let path = "/v1/rooms/~a%2Fb:notes/messages";
     for number in 0..6 {
         let body = json!({ "messages": [{ "id": MessageId::generate().to_string(), "data": number }] });
-        let answer =
-            timeout(ANSWER_LIMIT, http.post("/v1/rooms/lobby/messages", &body)).await.unwrap().unwrap();
+        let answer = timeout(ANSWER_LIMIT, http.post(path, &body)).await.unwrap().unwrap();
         assert_eq!(answer.status, 200, "{answer:?}");
     }
     until_answered(&http, "/admin/v1/token-keys").await;
