@@ -4,7 +4,7 @@ import { RoomkeeperError } from "../types/errors.js";
 import type { KnownRooms } from "../device/known.js";
 import type { Retry } from "../connection/retry.js";
 import { Store } from "../base/store.js";
-import { LEAVE_MS } from "../base/time.js";
+import { background, LEAVE_MS } from "../base/time.js";
 import type { ViewSnapshot } from "../types/room.js";
 import type { Json } from "../types/values.js";
 import type { Feature, ViewPush, ViewRef } from "../wire/protocol.js";
@@ -136,7 +136,7 @@ export class View {
   #use(used: boolean): void {
     clearTimeout(this.#leaveTimer);
     this.#isUsed = true;
-    if (!used) this.#leaveTimer = setTimeout(() => this.#leave(), LEAVE_MS);
+    if (!used) this.#leaveTimer = background(() => this.#leave(), LEAVE_MS);
     else if (this.#watch === 0 || this.#snapshot.status === "failed") void this.watch();
   }
 

@@ -101,7 +101,7 @@ export class Subscription<T> {
     this.#uses += used ? 1 : -1;
     this.host.hold(used);
     clearTimeout(this.#leaveTimer);
-    if (this.#uses === 0) this.#leaveTimer = setTimeout(() => this.#leave(), LEAVE_MS);
+    if (this.#uses === 0) this.#leaveTimer = background(() => this.#leave(), LEAVE_MS);
     else if (this.#uses === 1 && used && !this.isJoined) this.join();
     else this.reviewPresence();
   }
