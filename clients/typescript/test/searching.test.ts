@@ -99,6 +99,23 @@ it("loses the hits that are gone from rooms that it does not follow, but none in
   expect(reads).toBe(7);
 });
 
+it("checks no hits while the client is in the background", async () => {
+  pages = [["secret"]];
+  const respond = server.respond!;
+  server.respond = (command, fields) => (command === "page" ? { items: [{ id: "secret" }] } : respond(command, fields));
+  const client = connect();
+  const search = client.search("secret");
+  const checks = () => server.commands.filter((command) => command === "page").length;
+  search.subscribe(() => {});
+  await pass();
+  client.setBackground(true);
+  await vi.advanceTimersByTimeAsync(95_000);
+  expect([texts(search), checks()]).toEqual([["secret"], 0]);
+  client.setBackground(false);
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(checks()).toBe(1);
+});
+
 it("checks a long list of hits in turns", async () => {
   pages = [Array.from({ length: 150 }, (_, n) => `secret ${n}`)];
   const respond = server.respond!;

@@ -113,7 +113,8 @@ export class Connection {
   /** The configured addresses, and those of other nodes that the cluster has named. */
   readonly #addresses: Addresses;
   readonly transports: TransportSelector;
-  #isInBackground = false;
+  /** Only `setBackground` changes this. */
+  isInBackground = false;
   readonly #budget = new RetryBudget();
   readonly #silenceLimit = new SilenceLimit();
   #link: Link | undefined;
@@ -259,8 +260,8 @@ export class Connection {
 
   /** Asks for slower heartbeats, or returns to the usual ones and checks the connection. Returns whether that is a change. */
   setBackground(isInBackground: boolean): boolean {
-    if (isInBackground === this.#isInBackground) return false;
-    this.#isInBackground = isInBackground;
+    if (isInBackground === this.isInBackground) return false;
+    this.isInBackground = isInBackground;
     if (this.isOnline) this.#askForPace(this.#link!);
     if (!isInBackground) this.wake();
     return true;
@@ -268,7 +269,7 @@ export class Connection {
 
   /** An older node answers with its usual interval. */
   #askForPace(link: Link): void {
-    this.#send(link, "hello", { ...CLIENT, background: this.#isInBackground }, (hello) => this.#scheduleBeat(hello.heartbeat_ms)).catch(() => {
+    this.#send(link, "hello", { ...CLIENT, background: this.isInBackground }, (hello) => this.#scheduleBeat(hello.heartbeat_ms)).catch(() => {
       // The former interval stays. The node pings a client that is slower than it expects.
     });
   }
@@ -341,7 +342,7 @@ export class Connection {
     if (text.length * 3 > this.limits.max_frame && byteLength(text) > this.limits.max_frame) {
       return Promise.reject(new RoomkeeperError("too_large", `${command}: a command has at most ${this.limits.max_frame} bytes`, false));
     }
-    if (this.#isInBackground) {
+    if (this.isInBackground) {
       link.timer ??= background(() => {
         link.timer = undefined;
         if (link === this.#link && link.waiting.size) this.#beat();
@@ -474,7 +475,7 @@ export class Connection {
     this.#tokensRefused = 0;
     this.#renewBefore(hello.expires);
     this.#scheduleBeat(hello.heartbeat_ms);
-    if (this.#isInBackground) this.#askForPace(link);
+    if (this.isInBackground) this.#askForPace(link);
     this.host.greeted(hello.user, token);
     this.#show({ status: "online", user: hello.user, node: hello.node, url, transport, clockAheadMs: this.#aheadMs });
     this.host.online();
@@ -651,7 +652,7 @@ export class Connection {
       // A socket that has not been used yet would change its user, and send this user's messages in the other's name.
       if (typeof link.token !== "string" || claimOf(token)?.login !== claimOf(link.token)?.login) return reconnect();
       const fields = { token, ...CLIENT };
-      const hello = await this.#send(link, "hello", { ...fields, background: this.#isInBackground });
+      const hello = await this.#send(link, "hello", { ...fields, background: this.isInBackground });
       link.endpoint = { ...link.endpoint, hello: JSON.stringify({ id: 1, hello: fields }) };
       if (link !== this.#link) return;
       if (hello.user !== this.#snapshot.user) return reconnect();

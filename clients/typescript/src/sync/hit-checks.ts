@@ -40,7 +40,7 @@ export class HitChecks {
     const run: Run = {};
     const check = async (): Promise<void> => {
       for (const hit of this.#nextHits()) {
-        if (run !== this.#run || !this.connection.isOnline) break;
+        if (run !== this.#run || !this.connection.isOnline || this.connection.isInBackground) break;
         this.#checked.add(hit);
         if (await isGone(this.connection, hit)) this.remove(hit);
       }
