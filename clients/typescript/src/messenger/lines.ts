@@ -43,10 +43,13 @@ export function progressOf(room: RoomInfo, { message, reply }: Activity): Progre
   return { offset, time: isDirect(room) && message.time ? message.time : Math.max(message.time, grantedAt) };
 }
 
-function isStillArchived({ offset, time }: Progress, mark: Json | undefined): boolean {
-  const { offset: markedOffset, time: markedTime } = Object(mark) as Partial<Progress>;
-  if (markedOffset === undefined || markedTime === undefined) return false;
-  return time <= markedTime && (markedOffset === 0 || offset <= markedOffset);
+/** The progress that an archive mark holds. */
+export const markedIn = (mark: Json | undefined): Partial<Progress> => Object(mark);
+
+function isStillArchived({ offset }: Progress, { message, isReinvited }: Activity, mark: Json | undefined): boolean {
+  const { offset: markedOffset, time: markedTime } = markedIn(mark);
+  if (markedOffset === undefined || markedTime === undefined || isReinvited) return false;
+  return message.time <= markedTime && (markedOffset === 0 || offset <= markedOffset);
 }
 
 export const isSilenced = ({ notify }: RoomInfo): boolean => notify?.level === "none" || notify?.mutedUntil !== undefined;
@@ -69,7 +72,7 @@ export function toLine(room: RoomInfo, activity: Activity, { user, blocked, hasB
   const isUnused = isDirect(room) && room.lastTime === undefined && !activity.isPartnerErased;
   const isUnannounced = isUnused && (meta?.["opener"] ?? user) !== user && !unsent && !isPinned;
   const progress = progressOf(room, activity);
-  const isArchived = isStillArchived(progress, setting("archive", name)) && (!unsent || needsDecision(unsent));
+  const isArchived = isStillArchived(progress, activity, setting("archive", name)) && (!unsent || needsDecision(unsent));
   const isBlocked = partner !== undefined && blocked.has(partner);
   const showsLast = last !== undefined && (hasBlocks || isDirect(room)) && !isFrom(last, hiddenIn(room, blocked));
   return {

@@ -5,10 +5,10 @@ import { background } from "../base/time.js";
 import type { RoomkeeperError } from "../types/errors.js";
 import type { GrantedRoomsSnapshot, RoomInfo } from "../types/inbox.js";
 import type { Json, Readable, Unsubscribe } from "../types/values.js";
-import { Activities, activityOf } from "./activity.js";
+import { Activities, activityOf, type Viewer } from "./activity.js";
 import { hiddenIn, NOBODY } from "./hidden.js";
 import { internalsOf } from "./internals.js";
-import { byInboxOrder, type Line, type LineContext, progressOf, type Setting, toLine, unsentByRoom } from "./lines.js";
+import { byInboxOrder, type Line, type LineContext, markedIn, progressOf, type Setting, toLine, unsentByRoom } from "./lines.js";
 import { OwnRooms } from "./own-rooms.js";
 import { UnreadCounts, withCounts } from "./unread.js";
 
@@ -140,6 +140,14 @@ class MessengerState {
     return this.client.grantedRooms.getSnapshot().rooms.find(({ name }) => name === room);
   }
 
+  #viewerOf(room: RoomInfo): Viewer {
+    return {
+      user: this.#user,
+      hidden: hiddenIn(room, this.#own?.blocked ?? NOBODY),
+      archivedAt: markedIn(this.#own?.settings.get("archive", room.name)).time,
+    };
+  }
+
   #set(setting: Setting, room: string, value: Json): void {
     if (!this.#canOrganize) throw new Error(`${setting}: the user's own room is not available; subscribe, and check canOrganize`);
     const { settings } = this.#own!;
@@ -186,11 +194,11 @@ class MessengerState {
     const blocked = this.#own?.blocked ?? NOBODY;
     const { rooms } = this.client.grantedRooms.getSnapshot();
     const uncounted = rooms.find((room) => this.#counts.needsRead(room, hiddenIn(room, blocked)));
-    const unknown = rooms.find((room) => this.#activities.needsRead(room, hiddenIn(room, blocked)));
+    const unknown = rooms.find((room) => this.#activities.needsRead(room, this.#viewerOf(room)));
     if (!uncounted && !unknown) return;
     this.#isReading = true;
     if (uncounted) await this.#counts.read(connection, uncounted, user, hiddenIn(uncounted, blocked)).catch(pause);
-    if (unknown) await this.#activities.read(connection, unknown, hiddenIn(unknown, blocked)).catch(pause);
+    if (unknown) await this.#activities.read(connection, unknown, this.#viewerOf(unknown)).catch(pause);
     this.#isReading = false;
     this.#changed();
   }
@@ -206,9 +214,9 @@ class MessengerState {
       setting: (setting, room) => own?.settings.get(setting, room),
     };
     const ranked = rooms.map((room) => {
-      const hidden = hiddenIn(room, context.blocked);
-      const activity = this.#activities.of(room, hidden);
-      const current = toLine(withCounts(room, this.#counts.of(room, hidden)), activity, context);
+      const viewer = this.#viewerOf(room);
+      const activity = this.#activities.of(room, viewer);
+      const current = toLine(withCounts(room, this.#counts.of(room, viewer.hidden)), activity, context);
       const known = this.#lines.get(room);
       const line = known && hasSameFields(current, known) ? known : current;
       this.#lines.set(room, line);
