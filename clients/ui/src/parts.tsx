@@ -1,9 +1,10 @@
 /** Small components without state. */
 import { useClient, useConnection } from "@roomkeeper/react";
-import { type ComponentProps, forwardRef, type MouseEvent, type ReactNode } from "react";
+import { type ComponentProps, forwardRef, type MouseEvent, type ReactNode, useRef } from "react";
 
 import { Boundary } from "./boundary.js";
 import { useChat } from "./context.js";
+import { useFocusFallback } from "./focus.js";
 import { hashOf } from "./place.js";
 import type { Place, Styled } from "./types.js";
 
@@ -68,8 +69,10 @@ export function Loading() {
 export function Frame({ kind, className = "", style, children }: Styled & { kind: "panel" | "inline"; children: ReactNode }) {
   const { options, texts } = useChat();
   const client = useClient();
+  const frame = useRef<HTMLDivElement>(null);
+  useFocusFallback(frame);
   return (
-    <div className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={options.theme} data-rk-layout={options.layout}>
+    <div ref={frame} className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={options.theme} data-rk-layout={options.layout}>
       <Boundary texts={texts}>{client ? children : <Loading />}</Boundary>
     </div>
   );

@@ -11,8 +11,6 @@ import { RoomMenu } from "./menu.js";
 
 /** As in inbox.css. */
 const LINE_PX = 56;
-/** A line that disappears later has not done so because of its menu, and must not move the focus. */
-const EFFECT_MS = 1000;
 
 interface EntryProps {
   line: Line;
@@ -50,16 +48,12 @@ export function LineList({ lines, scroller, onChoose }: ListProps) {
     if (room !== undefined) list.current!.querySelector<HTMLElement>(`[data-room="${CSS.escape(room)}"]`)?.focus(options);
   }
 
-  // Closing a conversation or archiving a line removes the focused element, so a line takes the focus.
+  // Closing a conversation returns the focus to its line.
   const lastRoom = useRef(place.room);
-  const chosenAt = useRef(Number.NEGATIVE_INFINITY);
   useLayoutEffect(() => {
-    if (document.activeElement === document.body) {
-      if (!place.room && lastRoom.current) focusLine(lastRoom.current, { preventScroll: true });
-      else if (performance.now() - chosenAt.current < EFFECT_MS) focusLine(lines[active]?.name, { preventScroll: true });
-    }
+    if (document.activeElement === document.body && !place.room) focusLine(lastRoom.current, { preventScroll: true });
     lastRoom.current = place.room;
-  }, [place.room, lines.length]);
+  }, [place.room]);
 
   function onKeyDown(event: KeyboardEvent): void {
     if (event.key !== "Home" && event.key !== "End") return;
@@ -67,10 +61,7 @@ export function LineList({ lines, scroller, onChoose }: ListProps) {
     focusLine(lines.at(event.key === "Home" ? 0 : -1)?.name);
   }
 
-  const latestChoose = useLatest((action: ChatAction) => {
-    chosenAt.current = performance.now();
-    onChoose(action);
-  });
+  const latestChoose = useLatest(onChoose);
   const choose = useCallback((action: ChatAction) => latestChoose.current(action), [latestChoose]);
 
   return (
