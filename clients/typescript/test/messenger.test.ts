@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { WebSocket } from "ws";
 import { type Client, type ClientOptions, createClient, memoryStorage } from "../src/index.js";
-import { hiddenIn, type Line, membershipChanges, messengerOf, withoutHidden } from "../src/messenger.js";
+import { hiddenIn, type Line, membershipChanges, messengerOf, wasErased, withoutHidden } from "../src/messenger.js";
 import { newRoom } from "./support/data.js";
 import { allReady, url } from "./support/nodes.js";
 
@@ -124,6 +124,26 @@ it("a newer message ends an archive mark, also in a recreated room with lower of
   await bob.deleteRoom(room);
   await bob.createRoom(room, { members: [user] });
   await expect.poll(() => ann.line(room)?.folder).toBe("inbox");
+});
+
+it("a new invitation ends an archive mark, and a promotion does not", async () => {
+  const { user, ann, bob, rooms } = await setUp([{}, {}, {}]);
+  const [promoted, withHistory, withoutHistory] = rooms;
+  const empty = newRoom();
+  await bob.createRoom(empty, { members: [user] });
+  await expect.poll(() => ann.line(empty)?.time).toBeDefined();
+  const all = [promoted, empty, withHistory, withoutHistory];
+  for (const room of all) ann.archive(room, true);
+  await ann.client.outbox.drained();
+
+  for (const room of [promoted, empty]) await bob.room(room).grant(user, { actions: ["publish", "subscribe", "history", "manage"] });
+  await expect.poll(() => [promoted, empty].map((room) => ann.line(room)?.actions?.includes("manage"))).toEqual([true, true]);
+  for (const room of [withHistory, withoutHistory]) await bob.room(room).revoke(user);
+  await bob.room(withHistory).grant(user);
+  await bob.room(withoutHistory).grant(user, { since: "now" });
+  for (const device of [ann, start(user)]) {
+    await expect.poll(() => all.map((room) => device.line(room)?.folder)).toEqual(["archive", "archive", "inbox", "inbox"]);
+  }
 });
 
 it("the own room stays bounded, and loses no pin, however often two devices toggle", async () => {
@@ -297,4 +317,14 @@ it("a line counts neither the messages nor the mentions of a blocked user", asyn
   await expect.poll(() => countsOf(ann)).toEqual({ all: 2, unread: 1, mentions: undefined });
   blocks.send({ users: [] });
   await expect.poll(() => countsOf(ann)).toEqual({ all: 2, unread: 2, mentions: 1 });
+});
+
+it("an erasure applies to earlier items only, and an app's revocation is no erasure", () => {
+  const changes = [
+    { kind: "revocation", offset: 2, from: "group:1", user: "bob" },
+    { kind: "erasure", offset: 4, from: "group:1", user: "eva" },
+  ];
+  expect(wasErased(changes, { user: "eva", offset: 3 })).toBe(true);
+  expect(wasErased(changes, { user: "eva", offset: 5 })).toBe(false);
+  expect(wasErased(changes, { user: "bob", offset: 1 })).toBe(false);
 });

@@ -21,6 +21,8 @@ export function Portrait({ seed, name, avatar }: Person & { seed: string }) {
   );
 }
 
+export const ErasedPortrait = (): ReactNode => <span className="rk-avatar rk-erased" />;
+
 /** A user's picture from `people`. Its size follows the font's. Screen readers skip it, so put the name beside it. */
 export function Avatar({ user }: { user: string }): ReactNode {
   return <Portrait seed={user} {...usePeople([user])(user)} />;

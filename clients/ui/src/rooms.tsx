@@ -4,7 +4,7 @@ import type { Line } from "@roomkeeper/client/messenger";
 import { useMessenger } from "@roomkeeper/react";
 import type { ReactNode } from "react";
 
-import { Portrait } from "./avatar.js";
+import { ErasedPortrait, Portrait } from "./avatar.js";
 import { type ChatState, useChat } from "./context.js";
 import { usePeople } from "./people.js";
 import { Slot } from "./slot.js";
@@ -38,9 +38,10 @@ export function headingOf(
   const custom = options.describeRoom?.(info);
   const others = namedIn(info, user);
   const names = others.map((id) => personOf(id).name);
-  // A direct conversation's name is a hash.
   const isErased = info.closed === "erased";
-  const fallback = isErased ? texts.deletedAccount : meta["direct"] === true ? texts.onlyYou : name;
+  // A direct conversation's name is a hash, and a group's is random.
+  const isAlone = meta["direct"] === true || memberCount === 1;
+  const fallback = isErased ? texts.deletedAccount : isAlone ? texts.onlyYou : name;
   const title = custom?.title ?? (textOf(meta["title"]) || formats.names(names, memberCount - 1) || fallback);
   const partner = memberCount === 2 ? others[0] : undefined;
   const face = partner === undefined ? { name: isErased ? texts.deletedAccount : title } : personOf(partner);
@@ -50,7 +51,7 @@ export function headingOf(
     title,
     partnerName,
     subtitle: custom?.subtitle ?? (textOf(meta["topic"]) || partnerName),
-    icon: <Slot content={custom?.icon ?? (isErased ? <span className="rk-avatar rk-erased" /> : portrait)} />,
+    icon: <Slot content={custom?.icon ?? (isErased ? <ErasedPortrait /> : portrait)} />,
   };
 }
 

@@ -60,6 +60,7 @@ const as = (user) => new Backend({ url: urlOf(1), user, token: () => backend.tok
 const line = (page, room) => page.getByRole("listitem").filter({ has: page.locator(`[data-room="${room}"]`) });
 const orderOf = (page) => page.locator("[data-room]").evaluateAll((lines) => lines.map(({ dataset }) => dataset.room));
 const dialog = (page, name) => page.getByRole("dialog", { name, exact: true });
+const hasFocus = (control) => control.evaluate((element) => element === document.activeElement);
 
 async function choose(page, scope, item) {
   await scope.getByRole("button", { name: "Options" }).click();
@@ -217,6 +218,61 @@ test("after an operator's erasure, a line says so, and a group gets a successor"
   await yan.getByRole("button", { name: "Choir" }).click();
   await button(yan, "Group details").click();
   await yan.getByText("You · Admin").waitFor();
+});
+
+test("a group calls an erased member a deleted account, but not a new user with the same id", async () => {
+  const eva = "eva@example.com";
+  const group = await createGroup("uma", "", [eva, "silent@example.com"]);
+  const hello = await as(eva).publish(group, { text: "Hello" });
+  await as("uma").publish(group, { text: "Welcome" }, { ref: hello.id });
+  await as(eva).publish(group, { text: "Goodbye" });
+  const uma = await signIn("uma", group, { layout: "bubbles" });
+  await message(uma, "Goodbye").waitFor();
+  await Promise.all([eva, "silent@example.com"].map((user) => backend.erase(user, { adminUrl: adminUrl() })));
+  await expect.poll(() => uma.getByRole("log").getByText("This message was deleted").count(), { timeout: 30_000 }).toBe(3);
+  await expect.poll(() => uma.getByRole("log").innerText()).not.toContain("@example.com");
+  await uma.getByRole("heading", { name: "Only you" }).waitFor();
+
+  await backend.answer("uma", { type: "invite", room: group, users: [eva] }, { mayContact: () => true });
+  await as(eva).publish(group, { text: "I am new here" });
+  await message(uma, "I am new here").getByText(eva).waitFor();
+  await uma.getByText(/eva@example.com.* joined/).waitFor();
+  expect(await uma.getByRole("article").getByText("Deleted account").count()).toBe(3);
+  await inspect(uma, "erased-member");
+});
+
+test("a group without a title and without other members hides its internal name", async () => {
+  const group = await createGroup("vic", "", ["wes"]);
+  await backend.answer("wes", { type: "leave", room: group }, {});
+  const vic = await signIn("vic");
+  await expect.poll(() => line(vic, group).innerText()).toContain("Only you");
+});
+
+test("when the focused control disappears, its dialog, the message field or the inbox takes the focus", async () => {
+  const kept = await createGroup("lou", "Kept", ["max"]);
+  const group = await createGroup("lou", "Left", ["max", "ned"]);
+  await as("max").publish(group, { text: "Cheap watches" });
+  const lou = await signIn("lou", group);
+  const expectFocus = (control) => expect.poll(() => hasFocus(control)).toBe(true);
+  await act(lou, "Cheap watches", "More actions");
+  await lou.getByRole("menuitem", { name: "Block max" }).press("Enter");
+  await button(lou, "Block").press("Enter");
+  await expectFocus(lou.getByRole("textbox"));
+
+  await choose(lou, line(lou, kept), "Archive");
+  await expectFocus(lou.locator(`[data-room="${group}"]`));
+  await lou.getByRole("button", { name: "Archived" }).press("Enter");
+  await choose(lou, line(lou, kept), "Unarchive");
+  await lou.getByRole("heading", { name: "Inbox" }).waitFor();
+  await expect.poll(() => lou.locator("nav:focus-within").count()).toBe(1);
+
+  await button(lou, "Group details").press("Enter");
+  await button(lou, "Remove ned").press("Enter");
+  await button(lou, "Remove").press("Enter");
+  await expectFocus(dialog(lou, "Left").getByRole("button", { name: "Close" }).first());
+  await button(lou, "Leave group").press("Enter");
+  await button(lou, "Leave").press("Enter");
+  await expectFocus(lou.locator(`[data-room="${kept}"]`));
 });
 
 test("1,000 conversations scroll through, with few in the page", async () => {

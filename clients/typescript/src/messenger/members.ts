@@ -31,7 +31,18 @@ export function membershipChanges(changes: readonly AccessChange[], hidden: Read
 
 export const isAlone = (room: RoomInfo): boolean => isDirect(room) && room.memberCount === 1;
 
-type Entry = { readonly kind?: string; readonly from: string; readonly user?: string };
+type Entry = { readonly kind?: string; readonly offset: number; readonly from: string; readonly user?: string };
+
+/** A user, as the item at `offset` names them. After an erasure, the same id may belong to a new account. */
+export interface NamedUser {
+  readonly user: string | undefined;
+  readonly offset: number;
+}
+
+/** Whether a room's `accessChanges` show that the user was erased after that item. */
+export function wasErased(changes: readonly Entry[], named: NamedUser): boolean {
+  return changes.some(({ kind, user, offset }) => kind === "erasure" && user === named.user && offset > named.offset);
+}
 
 /** A backend's `erase` marks the room. After an operator's erasure, only its `accessChanges` tell. */
 export function hasErasedPartner(room: RoomInfo, changes: readonly Entry[] = []): boolean {
@@ -39,5 +50,5 @@ export function hasErasedPartner(room: RoomInfo, changes: readonly Entry[] = [])
   const departure = isAlone(room) ? changes.findLast(({ kind }) => kind === "revocation") : undefined;
   if (!departure) return false;
   // An erasure revokes in the room's own name. A partner who had left before has only the `erasure`.
-  return departure.from === room.name || changes.some(({ kind, user }) => kind === "erasure" && user === departure.user);
+  return departure.from === room.name || wasErased(changes, { user: departure.user, offset: departure.offset });
 }

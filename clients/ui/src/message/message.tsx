@@ -3,7 +3,7 @@ import type { WindowItem, WindowMessage } from "@roomkeeper/client";
 import { useClient, useSeen } from "@roomkeeper/react";
 import { type CSSProperties, type KeyboardEvent, memo, useEffect, useRef, useState } from "react";
 
-import { hueOf, Portrait } from "../avatar.js";
+import { ErasedPortrait, hueOf, Portrait } from "../avatar.js";
 import { Editor } from "../composer/editor.js";
 import { useChat } from "../context.js";
 import { isQuoting, type ThreadCounts } from "../conversation/rows.js";
@@ -13,6 +13,7 @@ import { Icon, PlaceLink } from "../parts.js";
 import { usePeople } from "../people.js";
 import { previewOf } from "../preview.js";
 import { Actions, Reactions } from "./actions.js";
+import { useIsAuthorErased } from "./author.js";
 import { Body, Notice } from "./body.js";
 import { isOnlyEmoji, originOf, textOf, withText } from "./content.js";
 import { Delivery } from "./delivery.js";
@@ -67,7 +68,8 @@ function ReplyLine({ scope, message, isActive }: RowProps & { message: WindowMes
   const { user, texts } = useChat();
   const isMention = isMentioned(user, message);
   const { id, from, ref } = message;
-  const { name } = usePeople([from])(from);
+  const person = usePeople([from])(from);
+  const name = useIsAuthorErased(scope.room, message) ? texts.deletedAccount : person.name;
   return (
     <PlaceLink
       to={{ room: scope.room, thread: ref, message: id }}
@@ -83,14 +85,14 @@ function ReplyLine({ scope, message, isActive }: RowProps & { message: WindowMes
   );
 }
 
-function Heading({ from, time, isShown }: { from: string; time: number; isShown: boolean }) {
-  const { formats, hasBubbles } = useChat();
+function Heading({ from, time, isErased, isShown }: { from: string; time: number; isErased: boolean; isShown: boolean }) {
+  const { texts, formats, hasBubbles } = useChat();
   const person = usePeople([from])(from);
   return (
     <header className={isShown ? "rk-heading" : "rk-unseen"}>
-      {isShown && <Portrait seed={from} {...person} />}
+      {isShown && (isErased ? <ErasedPortrait /> : <Portrait seed={from} {...person} />)}
       <b dir="auto" style={{ "--_rk-hue": hueOf(from) } as CSSProperties}>
-        {person.name}
+        {isErased ? texts.deletedAccount : person.name}
       </b>{" "}
       <time dir="auto" className={hasBubbles ? "rk-unseen" : undefined}>
         {formats.clock(time)}
@@ -149,7 +151,8 @@ function FullMessage(props: RowProps & { hasHeading: boolean }) {
   const { id } = item;
   const origin = originOf(item);
   const message = item.kind === "message" ? item : undefined;
-  const isOwn = origin?.from === user;
+  const isErased = useIsAuthorErased(scope.room, item);
+  const isOwn = origin?.from === user && !isErased;
   // Between two people, a bubble's side says who wrote it.
   const isNamed = hasHeading && (!hasBubbles || (!isOwn && !scope.isPair));
   const quotedId = scope.thread ? undefined : message?.ref;
@@ -194,7 +197,7 @@ function FullMessage(props: RowProps & { hasHeading: boolean }) {
       onPointerMove={() => setVisited(true)}
     >
       <div className={isEditing ? "rk-editing" : isLarge ? "rk-bubble rk-emoji" : "rk-bubble"}>
-        {origin && <Heading from={origin.from} time={origin.time} isShown={isNamed} />}
+        {origin && <Heading from={origin.from} time={origin.time} isErased={isErased} isShown={isNamed} />}
         {quotedId && <Quote room={scope.room} id={quotedId} original={original} tabIndex={tabIndex} onShow={onShowOriginal} />}
         {!message && <Notice text={origin ? "messageDeleted" : "messageUnreadable"} />}
         {message && isEditing && <Correction room={scope.room} message={message} editKey={editKey} onDone={finishEditing} />}
@@ -225,7 +228,10 @@ export const Row = memo(function Row(props: RowProps) {
   const { from: previousFrom, time: previousTime = 0 } = originOf(previous) ?? {};
   const isNewDay = time > 0 && !isSameDay(time, previousTime);
   const isInThread = (row: WindowItem | undefined) => row?.ref !== undefined && (scope.thread !== undefined || !isQuoting(row, hasBubbles));
-  const isContinued = from === previousFrom && time - previousTime < GROUP_MS && isInThread(item) === isInThread(previous);
+  const isErased = useIsAuthorErased(scope.room, item);
+  const isPreviousErased = useIsAuthorErased(scope.room, previous);
+  const hasSameAuthor = from === previousFrom && isErased === isPreviousErased;
+  const isContinued = hasSameAuthor && time - previousTime < GROUP_MS && isInThread(item) === isInThread(previous);
   const message = item.kind === "message" ? item : undefined;
   return (
     <>

@@ -6,6 +6,7 @@ import { useChat } from "../context.js";
 import { useVisibleWindow } from "../members/hidden.js";
 import { usePeople } from "../people.js";
 import { previewOf } from "../preview.js";
+import { useIsAuthorErased } from "./author.js";
 import { originOf } from "./content.js";
 
 /** The id of a quoted message, and that message if the conversation's window has it. */
@@ -22,10 +23,16 @@ interface QuoteProps extends Quoted {
 }
 
 /** Every quote's name and text come from here. It always has two lines, so that the list does not jump when the original arrives. */
-function Excerpt({ original, isLoading = false, onShow, tabIndex }: QuoteProps & { isLoading?: boolean }) {
+function Excerpt({ room, original, isLoading = false, onShow, tabIndex }: QuoteProps & { isLoading?: boolean }) {
   const { user, texts } = useChat();
   const from = originOf(original)?.from;
   const personOf = usePeople(from ? [from] : []);
+  const isErased = useIsAuthorErased(room, original);
+  function author(): string {
+    if (!from) return texts.reply;
+    if (isErased) return texts.deletedAccount;
+    return from === user ? texts.you : personOf(from).name;
+  }
   function describe(): string {
     if (!original) return isLoading ? texts.loading : texts.originalMissing;
     if (original.kind === "gap") return from ? texts.messageDeleted : texts.messageUnreadable;
@@ -33,7 +40,7 @@ function Excerpt({ original, isLoading = false, onShow, tabIndex }: QuoteProps &
   }
   const excerpt = (
     <span className="rk-excerpt">
-      <b dir="auto">{!from ? texts.reply : from === user ? texts.you : personOf(from).name}</b> <span dir="auto">{describe()}</span>
+      <b dir="auto">{author()}</b> <span dir="auto">{describe()}</span>
     </span>
   );
   if (!onShow) return excerpt;
