@@ -18,6 +18,9 @@ interface Heading {
   icon: ReactNode;
 }
 
+/** The backends name a new group by a UUID, which tells a user as little as a direct conversation's hash. */
+const GENERATED_NAME = /^group:[0-9a-f-]{36}$/;
+
 /** A manager can put any JSON into a room's `meta`. */
 export const textOf = (value: unknown): string => (typeof value === "string" ? value.trim() : "");
 
@@ -39,8 +42,7 @@ export function headingOf(
   const others = namedIn(info, user);
   const names = others.map((id) => personOf(id).name);
   const isErased = info.closed === "erased";
-  // A direct conversation's name is a hash, and a group's is random.
-  const isAlone = meta["direct"] === true || memberCount === 1;
+  const isAlone = meta["direct"] === true || (memberCount === 1 && GENERATED_NAME.test(name));
   const fallback = isErased ? texts.deletedAccount : isAlone ? texts.onlyYou : name;
   const title = custom?.title ?? (textOf(meta["title"]) || formats.names(names, memberCount - 1) || fallback);
   const partner = memberCount === 2 ? others[0] : undefined;
