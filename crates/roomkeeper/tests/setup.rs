@@ -329,11 +329,54 @@ fn failed_restore_leaves_no_permission_to_found_a_cluster_and_can_be_repeated() 
 }
 
 #[test]
+fn repeated_restore_accepts_the_same_flags_and_names_those_that_differ() {
+    let machine = Machine::new();
+    fs::write(machine.path("my.key"), "0f".repeat(32)).unwrap();
+    let init = "roomkeeper init $HOST --restore nowhere";
+    let all = "--backup-place saved --backup-key-file my.key --zone a --alias a.test --listen $HOST --token-keys main-2";
+    machine.run(&format!("{init} {all}"));
+    let (_, said) = machine.run(&format!("{init} {all}"));
+    assert!(said.contains("nothing was restored") && !said.contains("differs"), "{said}");
+    machine.refuses(&format!("{init} --backup-place other"), "set backup.place there");
+    for (flag, value) in
+        [("--zone", "b"), ("--alias", "b.test"), ("--listen", "127.0.0.1"), ("--token-keys", "main")]
+    {
+        let (_, said) = machine.run(&format!("{init} {flag} {value}"));
+        assert!(said.contains(&format!("warning: {flag} differs")), "{said}");
+    }
+}
+
+#[test]
+fn only_a_successful_restore_installs_its_backup_key() {
+    let machine = Machine::new();
+    let key = "0f".repeat(32) + "\n";
+    fs::write(machine.path("my.key"), &key).unwrap();
+    fs::write(machine.path("wrong.key"), "aa".repeat(32)).unwrap();
+    machine.init("--dir old --nodes 1");
+    machine.succeeds(
+        "for _ in $(/usr/bin/seq 300); do roomkeeper backup create saved --key-file my.key >&2 && break; /bin/sleep 0.2; done \
+         | roomkeeper serve --config old/roomkeeper.toml --until-stdin-closes",
+    );
+    let init = "roomkeeper init $HOST --keys old --restore saved";
+    let with_key = |file: &str| format!("{init} --backup-place new --backup-key-file {file}");
+    let (_, said) = machine.run(&with_key("wrong.key"));
+    assert!(said.contains("another key") && !machine.path("etc/backup.key").exists(), "{said}");
+    machine.succeeds(&with_key("my.key"));
+    let settings: toml::Table =
+        fs::read_to_string(machine.path("etc/roomkeeper.toml")).unwrap().parse().unwrap();
+    assert_eq!(fs::read_to_string(settings["backup"]["key_file"].as_str().unwrap()).unwrap(), key);
+
+    fs::remove_dir_all(machine.path("etc/data")).unwrap();
+    machine.refuses(&with_key("wrong.key"), "does not hold this key");
+    let said = machine.succeeds(&format!("{init} --dir plain --key-file my.key"));
+    assert!(said.lines().last().unwrap().contains("NEW BACKUPS WILL NOT BE"), "{said}");
+}
+
+#[test]
 fn restore_with_a_key_warns_if_new_backups_get_none() {
     for (flags, is_warned) in [
         ("--key-file old.key --backup-place saved", true),
         ("--key-file old.key --backup-place saved --backup-key-file old.key", false),
-        ("--key-file old.key", false),
         ("--backup-place saved", false),
     ] {
         let machine = Machine::new();
@@ -341,7 +384,7 @@ fn restore_with_a_key_warns_if_new_backups_get_none() {
         // The set-up is written before the backup is read.
         let (_, said) = machine.run(&format!("roomkeeper init $HOST --restore nowhere {flags}"));
         assert!(said.contains("nothing was restored"), "{flags}: {said}");
-        assert_eq!(said.contains("encrypted, but new ones will not be"), is_warned, "{flags}: {said}");
+        assert_eq!(said.contains("NEW BACKUPS WILL NOT BE"), is_warned, "{flags}: {said}");
     }
 }
 

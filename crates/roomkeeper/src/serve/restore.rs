@@ -24,8 +24,8 @@ use crate::token_keys;
 const UNDONE: &str = "redactions, erasures, and revocations of grants and tokens after the newest backup are undone: repeat them before \
                                  you let clients in, erasures with `roomkeeper user erase`";
 /// Newer backups do not record these changes as removals.
-const REVERTED: &str = "rooms that were deleted after the restored backup are back, and later restrictions and mutes are \
-                        lifted: repeat those changes before you let clients in";
+const REVERTED: &str = "rooms that were deleted or purged after the restored backup are back, and later restrictions and mutes \
+                        are lifted: repeat those changes before you let clients in";
 
 /// The flags of a restore.
 #[derive(Debug, Args)]
@@ -56,8 +56,8 @@ impl RestoreArgs {
         self.restore.is_some()
     }
 
-    pub(crate) fn has_key(&self) -> bool {
-        self.key_file.is_some()
+    pub(crate) fn key_file(&self) -> Option<&Path> {
+        self.key_file.as_deref()
     }
 
     /// Asks a restore for at least this many shards.

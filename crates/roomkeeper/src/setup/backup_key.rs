@@ -6,10 +6,10 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use toml::{Table, Value};
 
-use super::folder::{Access, BACKUP_KEY, File, Folder};
+use super::folder::{Access, BACKUP_KEY, CONFIG, File, Folder};
 use super::machine::Machine;
 use crate::cli::input;
-use crate::config::set;
+use crate::config::{rewrite, set};
 use crate::prompt;
 
 /// A key as 64 hexadecimal digits.
@@ -34,7 +34,7 @@ impl BackupKey {
 
     /// Offers a new key to the person at the terminal, who must enter it again from their copy. `None`: they decline.
     pub(super) async fn offer() -> Result<Option<Self>> {
-        if !ask_to_encrypt().await? {
+        if !ask_to_encrypt("Encrypt the backups? You will need to keep a key. [y/N] ").await? {
             return Ok(None);
         }
         let mut digits = String::new();
@@ -52,6 +52,19 @@ impl BackupKey {
             }
             eprintln!("error: that is not the key: correct your copy");
         }
+    }
+
+    /// Offers to keep using the key of a restored backup. `None`: the person at the terminal declines, or there is none.
+    pub(super) async fn offer_former(file: &Path) -> Result<Option<Self>> {
+        if !ask_to_encrypt("Encrypt the new cluster's backups with the key of --key-file? [y/N] ").await? {
+            return Ok(None);
+        }
+        Ok(Some(Self(input::read(file)?.trim().to_owned())))
+    }
+
+    /// Whether this file has the same key.
+    pub(super) fn is_in(&self, file: &Path) -> bool {
+        input::read(file).is_ok_and(|text| text.trim().eq_ignore_ascii_case(&self.0))
     }
 
     /// Refuses to replace another key, which earlier backups may need.
@@ -72,11 +85,18 @@ impl BackupKey {
         );
         Ok((BACKUP_KEY.to_owned(), self.0 + "\n", Access::NodeReads))
     }
+
+    /// Installs the key in a set-up that is already written.
+    pub(super) fn add_to(self, folder: &Folder) -> Result<()> {
+        let text = input::read(&folder.path(CONFIG))?;
+        let mut settings: Table = text.parse()?;
+        let key = self.install(folder, &mut settings)?;
+        folder.write(&[key, (CONFIG.to_owned(), rewrite(&text, &settings)?, Access::NodeReads)])
+    }
 }
 
 /// No answer declines, so a script in a terminal gets what it got before there was this question.
-async fn ask_to_encrypt() -> Result<bool> {
-    let question = "Encrypt the backups? You will need to keep a key. [y/N] ";
+async fn ask_to_encrypt(question: &str) -> Result<bool> {
     while let Some(line) = prompt::ask(question).await? {
         match line.trim().to_lowercase().as_str() {
             "y" | "yes" => return Ok(true),

@@ -32,18 +32,24 @@ fn parse_answer(line: &str) -> Result<Option<Place>, String> {
     }
 }
 
+/// The place as the settings name it.
+pub(super) fn absolute(place: Place) -> Result<Place> {
+    Ok(match place {
+        Place::Folder(folder) => Place::Folder(std::path::absolute(folder)?),
+        bucket @ Place::S3 { .. } => bucket,
+    })
+}
+
 /// Adds the schedule to a node's settings, and says what its service needs for it.
 pub(super) fn schedule(settings: &mut Table, place: Option<Place>) -> Result<()> {
-    let (place, needs) = match place {
-        None => return Ok(()),
-        Some(Place::Folder(folder)) => (
-            Place::Folder(std::path::absolute(folder)?),
-            "Each node's user must be able to write there; under systemd, add the folder to ReadWritePaths",
-        ),
-        Some(bucket @ Place::S3 { .. }) => (
-            bucket,
-            "Each node needs the AWS_… variables; under systemd, put them into /etc/roomkeeper/secret.env",
-        ),
+    let Some(place) = place.map(absolute).transpose()? else { return Ok(()) };
+    let needs = match place {
+        Place::Folder(_) => {
+            "Each node's user must be able to write there; under systemd, add the folder to ReadWritePaths"
+        }
+        Place::S3 { .. } => {
+            "Each node needs the AWS_… variables; under systemd, put them into /etc/roomkeeper/secret.env"
+        }
     };
     set(settings, "backup.place", place.to_string().into())?;
     eprintln!("note: backups go to {place}. {needs}. `roomkeeper doctor` checks it.");

@@ -54,7 +54,8 @@ pub(crate) struct InitArgs {
     #[arg(long, value_name = "DIR", value_parser = input::path())]
     keys: Option<PathBuf>,
     /// The token keys to accept, such as main,main-2. They are derived from the authority's key, and profiles use the last one
-    #[arg(long, default_value = "main", value_name = "ID,…", value_delimiter = ',', value_parser = input::value::<Generation>)]
+    /// [default: main]
+    #[arg(long, value_name = "ID,…", value_delimiter = ',', value_parser = input::value::<Generation>)]
     token_keys: Vec<Generation>,
     /// Schedule a daily backup to this folder or s3://BUCKET/PREFIX, on every node that joins too [default: ask, in a terminal]
     #[arg(long, value_name = "PLACE", value_parser = place)]
@@ -73,6 +74,12 @@ pub(crate) struct InitArgs {
     machine: MachineArgs,
 }
 
+impl InitArgs {
+    fn token_keys(&self) -> &[Generation] {
+        if self.token_keys.is_empty() { &[Generation::FIRST] } else { &self.token_keys }
+    }
+}
+
 /// Runs it. Exit code 1: the files are written, but the node did not start.
 pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     if let Some(expected_nodes) = args.expected_nodes {
@@ -86,6 +93,7 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     if let Some(keys) = args.keys.as_deref().filter(|_| !args.peers.is_empty()) {
         ensure!(args.machine.start.serve || !args.restore.is_given(), "--restore with --peers needs --serve");
         set_up_peer(&args, &machine, keys).await?;
+        warn_of_plain_backups(&args, &machine.folder.config()?);
         return args.machine.start.run(&machine, &args.restore.flags()).await;
     }
     // Only the founder's set-up records how many nodes the cluster began with.
@@ -99,7 +107,13 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     if args.restore.is_given() {
         let mut config = machine.folder.config()?;
         config.cluster.initial_nodes = nodes.into();
+        let backup_key = choose_backup_key(&args, &machine, &config).await?;
+        config.backup.key_file = config.backup.key_file.or_else(|| args.backup_key_file.clone());
         restore(&args.restore, config).await?;
+        // Only now, so that a failed attempt leaves no wrong key.
+        if let Some(key) = backup_key {
+            key.add_to(&machine.folder)?;
+        }
         adopt_restored_keys(&machine.folder)?;
     }
 
@@ -121,14 +135,44 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     }
     let started = args.machine.start.run(&machine, &[]).await;
     invite();
-    if machine.folder.config()?.backup.place.is_none() {
-        let config = machine.folder.path(CONFIG);
+    let config = machine.folder.config()?;
+    if config.backup.place.is_none() {
         println!(
             "\nNo backups are scheduled. For daily ones, set backup.place in {} and restart the node.",
-            config.display()
+            machine.folder.path(CONFIG).display()
         );
     }
+    warn_of_plain_backups(&args, &config);
     started
+}
+
+/// The key to install once the restore has succeeded.
+async fn choose_backup_key(args: &InitArgs, machine: &Machine, config: &Config) -> Result<Option<BackupKey>> {
+    if config.backup.key_file.is_some() {
+        return Ok(None);
+    }
+    let may_ask = config.backup.place.is_some() && !args.machine.start.serve;
+    let key = match (&args.backup_key_file, args.restore.key_file()) {
+        (Some(file), _) => Some(BackupKey::read(file, machine)?),
+        (None, Some(file)) if may_ask => BackupKey::offer_former(file).await?,
+        (None, _) => None,
+    };
+    match &key {
+        Some(key) => key.check_replaces_none(&machine.folder)?,
+        None if config.backup.place.is_some() => warn_of_plain_backups(args, config),
+        None => {}
+    }
+    Ok(key)
+}
+
+/// Only a warning, because scripts for release 0.6 expect such backups to open without a key.
+fn warn_of_plain_backups(args: &InitArgs, config: &Config) {
+    if args.restore.key_file().is_some() && config.backup.key_file.is_none() {
+        eprintln!(
+            "warning: the restored backup is encrypted, but NEW BACKUPS WILL NOT BE. Restore with --backup-place and \
+             --backup-key-file, or set backup.key_file on every node"
+        );
+    }
 }
 
 /// Writes a new set-up. Unless a restore follows, its first start may found a cluster.
@@ -147,8 +191,8 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     }
     let FormerKeys { generations, mut files } = match args.keys.as_deref().filter(|_| args.restore.is_given())
     {
-        Some(dir) => FormerKeys::read(dir, &keys, &args.token_keys)?,
-        None => FormerKeys { generations: args.token_keys.clone(), files: keys.files(&args.token_keys)? },
+        Some(dir) => FormerKeys::read(dir, &keys, args.token_keys())?,
+        None => FormerKeys { generations: args.token_keys().to_vec(), files: keys.files(args.token_keys())? },
     };
     let mut settings = machine.new_settings(&generations)?;
     set_size(&mut settings, nodes.into(), args.expected_nodes)?;
@@ -161,14 +205,11 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
         None if may_ask && place.is_some() && !args.restore.is_given() => BackupKey::offer().await?,
         None => None,
     };
-    if backup_key.is_none() && place.is_some() && args.restore.has_key() {
-        eprintln!(
-            "warning: the restored backup is encrypted, but new ones will not be: set backup.key_file before the node starts"
-        );
-    }
     if let Some(key) = backup_key {
         key.check_replaces_none(&machine.folder)?;
-        files.push(key.install(&machine.folder, &mut settings)?);
+        if !args.restore.is_given() {
+            files.push(key.install(&machine.folder, &mut settings)?);
+        }
     }
     backups::schedule(&mut settings, place)?;
     machine.folder.create_for_node(&machine.data_dir)?;
@@ -190,17 +231,27 @@ fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Ke
         "this machine is a node already; nothing was changed. To restore, stop it and empty {}",
         former.data_dir.display()
     );
-    ensure!(
-        args.backup_place.is_none(),
-        "--backup-place: the set-up in {} is kept, so set backup.place there; nothing was changed",
-        dir.display()
-    );
+    if let Some(given) = args.backup_place.clone() {
+        ensure!(
+            former.backup.place.as_deref().map(place) == Some(Ok(backups::absolute(given)?)),
+            "--backup-place: the set-up in {} is kept, so set backup.place there; nothing was changed",
+            dir.display()
+        );
+    }
+    if let (Some(given), Some(kept)) = (&args.backup_key_file, &former.backup.key_file) {
+        ensure!(
+            BackupKey::read(given, machine)?.is_in(kept),
+            "--backup-key-file: the set-up in {} is kept, and its backup.key_file does not hold this key; nothing was changed",
+            dir.display()
+        );
+    }
     let keys = Keys::read_folder(dir)?;
     let given = args.keys.as_deref().map(Keys::read_folder).transpose()?;
     let has_same_keys = given.is_none_or(|given| given.tokens.public_pem == keys.tokens.public_pem);
     let former_ids = former.auth.keys.iter().map(|key| key.id.as_str());
-    let has_same_token_keys =
-        args.token_keys == [Generation::FIRST] || former_ids.eq(args.token_keys.iter().map(|key| key.id()));
+    let has_same_ids =
+        args.token_keys.is_empty() || former_ids.eq(args.token_keys.iter().map(|key| key.id()));
+    let has_same_token_keys = has_same_ids || args.token_keys == [Generation::FIRST];
     let has_same_address = former.advertise.peer == Some(machine.peer_address());
     ensure!(
         has_same_keys && has_same_token_keys && has_same_address && former.data_dir == machine.data_dir,
@@ -209,6 +260,13 @@ fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Ke
     );
     machine.folder.create_for_node(&machine.data_dir)?;
     println!("Keeping the set-up in {}.", dir.display());
+    // Release 0.6 accepted these, so they are not refused.
+    let differing = args.machine.differing_flags(&machine.folder, former)?;
+    for flag in differing.into_iter().chain((!has_same_ids).then_some("--token-keys")) {
+        eprintln!(
+            "warning: {flag} differs from that set-up, which is not changed: edit it, or move it away and restore again"
+        );
+    }
     Ok(keys)
 }
 
@@ -260,13 +318,13 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys_dir: &Path) -> Res
             );
         }
     }
-    let mut settings = machine.new_settings(&args.token_keys)?;
+    let mut settings = machine.new_settings(args.token_keys())?;
     let nodes = args.nodes.map_or(u32::try_from(peers.len())?, u32::from);
     set_size(&mut settings, nodes, args.expected_nodes)?;
     if keys_dir.join(SAFE_DEFAULTS).exists() {
         set_safe_values(&mut settings)?;
     }
-    let mut files = keys.files(&args.token_keys)?;
+    let mut files = keys.files(args.token_keys())?;
     if let Some(file) = &args.backup_key_file {
         files.push(BackupKey::read(file, machine)?.install(folder, &mut settings)?);
     }

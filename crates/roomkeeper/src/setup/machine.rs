@@ -2,10 +2,12 @@
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use nix::unistd::User;
 use roomkeeper_cluster::{BOOTSTRAP_FILE, has_identity};
 use roomkeeper_tls::Issued;
 use toml::{Table, Value};
@@ -138,6 +140,30 @@ impl MachineArgs {
         load_with_environment(None, Vec::new())?;
         machine.check(machine.new_settings(&[Generation::FIRST])?)?;
         Ok(machine)
+    }
+
+    /// The given flags that differ from the set-up in `folder`, apart from the address and the data directory.
+    pub(super) fn differing_flags(&self, folder: &Folder, former: &Config) -> Result<Vec<&'static str>> {
+        let mut flags = Vec::new();
+        if self.listen.is_some_and(|listen| listen != former.listen.client.ip()) {
+            flags.push("--listen");
+        }
+        if self.zone.is_some() && self.zone != former.zone {
+            flags.push("--zone");
+        }
+        // A copy of a set-up may lack the certificate.
+        let certificate = folder.path(NODE_CERTIFICATE);
+        let names = input::read(&certificate).ok().and_then(|text| roomkeeper_tls::names_in(&text).ok());
+        if self.alias.iter().any(|alias| !names.as_ref().is_some_and(|names| names.contains(alias))) {
+            flags.push("--alias");
+        }
+        if let Some(name) = &self.user {
+            let owner = certificate.metadata().ok().map(|file| file.uid());
+            if User::from_name(name)?.map(|user| user.uid.as_raw()) != owner {
+                flags.push("--user");
+            }
+        }
+        Ok(flags)
     }
 
     /// Whether a flag changes the node's addresses.
