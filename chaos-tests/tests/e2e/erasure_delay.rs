@@ -156,3 +156,22 @@ async fn restore_suspends_a_scheduled_erasure_until_an_operator_decides() {
     };
     timeout(LIMIT, recorded).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_backup_gets_the_scheduled_erasures_of_the_newest_one_as_suspended() {
+    let cluster = start(1, &[]).await;
+    let scratch = Scratch::new().unwrap();
+    let place = scratch.path().join("place").display().to_string();
+    let created = run(&cluster, &["backup", "create", &place]).await;
+    run(&cluster, &["user", "erase", "ann", "eve", "--yes", "--delay", "1h"]).await;
+    run(&cluster, &["backup", "create", &place]).await;
+    run(&cluster, &["user", "cancel-erasure", "ann"]).await;
+    run(&cluster, &["backup", "create", &place]).await;
+    drop(cluster);
+
+    let flags = ["--restore", &place, "--backup", created.split(' ').nth(2).unwrap()];
+    let restored = Cluster::start_restored_with(Setup::plain(1), &flags, &ONE_NODE).await.unwrap();
+    let scheduled = wait_for(&admin(&restored, 0), "/v1/scheduled-erasures", |all| !all.is_empty()).await;
+    let states: Vec<_> = scheduled.iter().map(|erasure| json!([erasure["user"], erasure["state"]])).collect();
+    assert_eq!(states, [json!(["eve", "suspended"])]);
+}

@@ -46,7 +46,7 @@ struct ClusterRemovals {
 }
 
 impl ClusterRemovals {
-    /// A revocation can be withdrawn, so only the newest backup's list counts.
+    /// A revocation can be withdrawn and a scheduled erasure cancelled, so only the newest backup's lists count.
     fn add_older(&mut self, older: Removals, backup: (BackupId, Manifest)) {
         self.backups.push(backup);
         self.removals.token_keys.merge(older.token_keys.keys());
@@ -79,6 +79,7 @@ impl Repository {
         let origins = newer.iter().map(|cluster| cluster.newest).chain([Origin::of(manifest)]);
         let drills = drills(origins.collect());
         let mut counted = Vec::new();
+        let mut scheduled = BTreeMap::new();
         for ClusterRemovals { newest, removals, backups } in newer {
             if newest.cluster != manifest.cluster && drills.contains(&newest.cluster) {
                 tracing::warn!(
@@ -96,12 +97,17 @@ impl Repository {
                     erasures.insert(user, erased);
                 }
             }
+            for (user, record) in removals.scheduled_erasures {
+                scheduled.entry(user).or_insert(record);
+            }
             for revocation in removals.revocations.iter().filter(|it| it.at >= manifest.time) {
                 if let Err(error) = merged.revoke(revocation.clone()) {
                     tracing::warn!(subject = %revocation.subject, %error, "a revocation of a newer backup is not applied");
                 }
             }
         }
+        // Each record names its cluster, so the new cluster suspends these like the backup's own.
+        merged.scheduled_erasures.extend(scheduled);
         // A backup reads meta after the shards, so it may record an erasure as finished that they lack.
         for (user, record) in &stored.erasures {
             let erased = Erased::decode(record).map_err(Error::restore)?;

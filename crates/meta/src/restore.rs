@@ -68,6 +68,8 @@ fn read_ancestor<R: Rows>(rows: &R, state: &MetaState) -> Result<Option<ClusterI
 pub struct Removals {
     /// The records of erasures, by user.
     pub erasures: BTreeMap<String, Bytes>,
+    /// The records of erasures that wait for their delay, by user.
+    pub scheduled_erasures: BTreeMap<String, Bytes>,
     /// The revoked tokens.
     pub revocations: Revocations,
     /// The token keys that were added and retired.
@@ -90,9 +92,13 @@ impl Removals {
             Some(record) => KeyRing::decode(record).map_err(|error| RowsError::Io(Box::new(error)))?,
             None => KeyRing::default(),
         };
-        let erasures = records.into_iter().filter(|((table, _), _)| *table == RecordTable::Erasures);
+        let by_user = |wanted: RecordTable| {
+            let of_table = records.iter().filter(|((table, _), _)| *table == wanted);
+            of_table.map(|((_, user), record)| (user.clone(), record.clone())).collect()
+        };
         Ok(Self {
-            erasures: erasures.map(|((_, user), record)| (user, record)).collect(),
+            erasures: by_user(RecordTable::Erasures),
+            scheduled_erasures: by_user(RecordTable::ScheduledErasures),
             revocations: revocations::read(rows)?,
             token_keys,
             ancestor: read_ancestor(rows, &state)?,
@@ -119,15 +125,19 @@ impl Removals {
         self.revocations.add(revocation, Keeping::WhileThereIsSpace)
     }
 
-    /// The writes that replace the `stored` removals with these.
+    /// The writes that replace the `stored` removals with these. They remove no scheduled erasure.
     pub fn replace(&self, stored: &Self) -> Vec<Write> {
         let users = self
             .erasures
             .keys()
             .chain(stored.erasures.keys().filter(|user| !self.erasures.contains_key(*user)));
         let erasures = users.map(|user| records::write(RecordTable::Erasures, user, self.erasures.get(user)));
+        let scheduled = self
+            .scheduled_erasures
+            .iter()
+            .map(|(user, record)| records::write(RecordTable::ScheduledErasures, user, Some(record)));
         let ring = (!self.token_keys.keys().is_empty()).then(|| Bytes::from(self.token_keys.encode()));
         let ring = records::write(RecordTable::TokenKeys, KeyRing::RECORD, ring.as_ref());
-        erasures.chain([revocations::write(&self.revocations), ring]).collect()
+        erasures.chain(scheduled).chain([revocations::write(&self.revocations), ring]).collect()
     }
 }
