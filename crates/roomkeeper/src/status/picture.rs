@@ -215,6 +215,24 @@ impl Picture {
             && self.shards.iter().all(|it| it.problems.is_empty())
     }
 
+    /// Whether a handover could explain a fault. For a moment, its shard has no owner or one that has not heard of the replicas, and
+    /// nodes that know no owner are not ready. No handover explains a lost majority or a silent owner.
+    pub(super) fn may_show_handover(&self) -> bool {
+        let mut problems = self.shards.iter().flat_map(|shard| &shard.problems);
+        let is_outage = |problem: &Problem| {
+            matches!(
+                problem,
+                Problem::NoMajority(_) | Problem::MajorityQuarantined(_) | Problem::OwnerSilent(_)
+            )
+        };
+        if !self.meta_has_majority || self.awaits_nodes || problems.clone().any(is_outage) {
+            return false;
+        }
+        let is_unready = |node: &NodeState| node.answers && !node.ready && node.standing() == "active";
+        problems.any(|problem| matches!(problem, Problem::NoOwner | Problem::ReplicaUnknown(_)))
+            || self.nodes.iter().any(is_unready)
+    }
+
     /// Whether the cluster has switched to this format, or a later one.
     pub(crate) fn has_format(&self, format: u32) -> bool {
         self.nodes.iter().filter_map(|node| node.version.as_ref()).any(|version| version.format >= format)

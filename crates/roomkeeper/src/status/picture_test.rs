@@ -3,6 +3,7 @@
 use roomkeeper_client::{GapKind, NodeEntry, NodeLoad, ReplicaEntry};
 
 use super::*;
+use crate::status::survey::outwait_handovers;
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 
@@ -100,6 +101,25 @@ fn all_well_is_healthy() {
     assert_eq!(picture.shards[0].replicas[1].lag, Some(0), "the owner's word counts");
     assert_eq!((picture.nodes[0].owned, picture.nodes[1].owned, picture.nodes[1].replicas), (1, 0, 1));
     assert_eq!(picture.nodes[2].seen_by, [NodeId(1), NodeId(2), NodeId(3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn handover_is_waited_out_but_an_outage_is_reported() {
+    let all = |owner, lags| Vec::from([1, 2, 3].map(|id| view(id, map(ALL, owner, 4, lags))));
+    let healthy = all(Some(1), EVEN);
+    let ownerless = all(None, UNKNOWN);
+    let mut unready = healthy.clone();
+    unready[1].ready = Err("a shard has no owner".into());
+    let without_majority = vec![ownerless[0].clone(), silent(2), silent(3)];
+    for (surveys, expected) in [
+        (vec![ownerless.clone(), all(Some(1), UNKNOWN), unready, healthy.clone()], "healthy"),
+        (vec![ownerless; 100], "down"),
+        (vec![without_majority, healthy], "down"),
+    ] {
+        let mut surveys = surveys.into_iter();
+        let views = outwait_handovers(async || Ok(surveys.next().unwrap())).await.unwrap();
+        assert_eq!(Picture::of(&views).status, expected);
+    }
 }
 
 #[test]

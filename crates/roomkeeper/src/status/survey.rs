@@ -11,11 +11,17 @@ use roomkeeper_client::{
     Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeReport, NodeVersion, ShardMove, ShardUsage,
     Survival,
 };
+use tokio::time::{Instant, sleep};
 
+use super::Picture;
 use crate::cli::ConnectArgs;
 
 /// Longest wait for one node's answer: a node that takes longer does not answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A fault that looks like a handover is reported once it has lasted this long.
+const HANDOVER_MAX: Duration = Duration::from_secs(2);
+/// The pause between two surveys meanwhile.
+const HANDOVER_PAUSE: Duration = Duration::from_millis(100);
 
 /// What one node said, or that it said nothing.
 #[derive(Debug, Clone)]
@@ -61,6 +67,24 @@ impl View {
 /// # Errors
 /// Nobody answers, or no node's certificate is trusted here: then the nodes may be fine, and this command lacks their authority.
 pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Error> {
+    outwait_handovers(async || ask_once(connect).await).await
+}
+
+/// Repeats the survey while it may have met a handover, which is no outage.
+pub(super) async fn outwait_handovers(
+    mut survey: impl AsyncFnMut() -> Result<Vec<View>, Error>,
+) -> Result<Vec<View>, Error> {
+    let deadline = Instant::now() + HANDOVER_MAX;
+    loop {
+        let views = survey().await?;
+        if Instant::now() >= deadline || !Picture::of(&views).may_show_handover() {
+            return Ok(views);
+        }
+        sleep(HANDOVER_PAUSE).await;
+    }
+}
+
+async fn ask_once(connect: &ConnectArgs) -> Result<Vec<View>, Error> {
     let first = connect.map().await?;
     let client = Client::new(ClientConfig {
         connect_timeout: PROBE_TIMEOUT,
