@@ -229,6 +229,11 @@ impl Backlog {
             Attempted::Sent(sent) => sent,
             Attempted::Stepped(step) => return self.stepped(ticket, step, time),
             Attempted::Gone => return self.drop_deleted(ticket, time),
+            Attempted::Returned(lost) => {
+                room.next = lost.start;
+                room.end = lost.end;
+                return self.drop_deleted(ticket, time);
+            }
             Attempted::Postponed => return self.delay(ticket, POSTPONE),
             Attempted::Unreadable(failure) => return self.fail(ticket, &failure, time),
         };

@@ -55,6 +55,8 @@ pub(crate) enum Attempted {
     Stepped(Step),
     /// The room was deleted, and nothing is left to send.
     Gone,
+    /// The room was deleted and has returned, without these items. Its deletion is dropped.
+    Returned(Range<Offset>),
     /// This node's lease on the shard has expired, at least for the moment.
     Postponed,
     Unreadable(Failure),
@@ -66,7 +68,7 @@ impl Attempted {
         match self {
             Self::Sent(sent) => Some(&sent.response),
             Self::Stepped(step) => step.posted.as_ref().map(|posted| &posted.response),
-            Self::Gone | Self::Postponed | Self::Unreadable(_) => None,
+            Self::Gone | Self::Returned(_) | Self::Postponed | Self::Unreadable(_) => None,
         }
     }
 }
@@ -142,7 +144,7 @@ impl Jobs {
             // A former owner may not have heard of a redaction.
             _ if !owned.is_current() => return Attempted::Postponed,
             Ok(Some(batch)) => batch,
-            Ok(None) => return self.forget(&owned, life).await,
+            Ok(None) => return self.forget(&owned, life, next).await,
             Err(error) => return Attempted::Unreadable(unreadable(error)),
         };
         let (missed, end, room_end) = (batch.missed.clone(), batch.end(), batch.room_end);
@@ -162,19 +164,21 @@ impl Jobs {
         }
     }
 
-    /// Removes the row of a deletion that was delivered or skipped.
-    async fn forget(&self, owned: &Owned, life: LifeId) -> Attempted {
+    /// Removes the row of a deletion that was delivered or skipped, or is obsolete.
+    async fn forget(&self, owned: &Owned, life: LifeId, next: Offset) -> Attempted {
         let webhook = self.webhook.consumer();
         let read = move |view: &View| {
-            Ok(DeletedRoom::read(view, &webhook, life)?.map(|room| room.removal(&webhook, life)))
+            let Some(room) = DeletedRoom::read(view, &webhook, life)? else { return Ok(None) };
+            let lost = returned::lost_if_obsolete(view, &room, next)?;
+            Ok(Some((room.removal(&webhook, life), lost)))
         };
-        let removed = match self.reads.read(&owned.view(), read).await {
-            Ok(Some(removal)) => store_position(owned, removal).await,
-            Ok(None) => Ok(true),
-            Err(error) => Err(unreadable(error)),
+        let (removal, lost) = match self.reads.read(&owned.view(), read).await {
+            Ok(Some(found)) => found,
+            Ok(None) => return Attempted::Gone,
+            Err(error) => return Attempted::Unreadable(unreadable(error)),
         };
-        match removed {
-            Ok(true) => Attempted::Gone,
+        match store_position(owned, removal).await {
+            Ok(true) => lost.map_or(Attempted::Gone, Attempted::Returned),
             Ok(false) => Attempted::Postponed,
             Err(failure) => Attempted::Unreadable(failure),
         }

@@ -3,19 +3,26 @@
 //! A receiver removes a name's items up to the deletion's time, and the returned room has such items. So a deletion is dropped if the
 //! receiver has nothing to remove. Otherwise the returned room's items wait for it. Both rules read only rows, so they outlast a failover.
 
+use std::ops::Range;
+
 use roomkeeper_room::lineage::copied_end;
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{DeletedRoom, Rows, RowsError};
 use roomkeeper_types::{ConsumerId, LifeId, Offset};
 
-/// Whether a returned room has every item of the deleted one that the receiver has accepted, which are those below `next`.
-pub(crate) fn is_obsolete<R: Rows>(rows: &R, deleted: &DeletedRoom, next: Offset) -> Result<bool, RowsError> {
-    let Some(room) = read::room(rows, &deleted.name)? else { return Ok(false) };
+/// A deletion is obsolete if a returned room has every item of the deleted one that the receiver has accepted, which are those below
+/// `next`. Returns the deleted items that the returned room lacks, or `None` if the deletion is not obsolete.
+pub(crate) fn lost_if_obsolete<R: Rows>(
+    rows: &R,
+    deleted: &DeletedRoom,
+    next: Offset,
+) -> Result<Option<Range<Offset>>, RowsError> {
+    let Some(room) = read::room(rows, &deleted.name)? else { return Ok(None) };
     if !reaches(deleted, &room) || copied_end(rows, room.life)? == Offset::FIRST {
-        return Ok(false);
+        return Ok(None);
     }
     let shared_end = read::describe(rows, &room)?.shares_with(deleted.life).unwrap_or(Offset::FIRST);
-    Ok(next <= shared_end)
+    Ok((next <= shared_end).then_some(shared_end..deleted.next))
 }
 
 /// Whether the webhook, which continues at `next`, has yet to deliver the first new item of an imported or restored room.

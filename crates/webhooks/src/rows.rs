@@ -249,7 +249,7 @@ fn read_deletion<R: Rows>(
     let Some(room) = DeletedRoom::read(rows, &webhook.consumer(), life)?.filter(is_pending) else {
         return Ok(None);
     };
-    if returned::is_obsolete(rows, &room, next)? {
+    if returned::lost_if_obsolete(rows, &room, next)?.is_some() {
         return Ok(None);
     }
     Ok(Some(Batch {

@@ -95,6 +95,23 @@ async fn deletions_that_leave_nothing_to_remove_are_dropped_also_after_a_failove
 }
 
 #[tokio::test(start_paused = true)]
+async fn dropped_deletion_counts_only_the_items_that_the_returned_room_lacks() {
+    for lacking in [0, 3] {
+        let (node, webhook, running) = delivered_room().await;
+        node.receiver.answer(|_| status(500));
+        let saved = export(&node, "a");
+        for _ in 0..lacking {
+            node.publish("a", 1);
+        }
+        delete(&node, "a", &webhook);
+        pass(1).await;
+        import(&node, saved);
+        recover(&node).await;
+        assert_eq!((undelivered(&node, &webhook), running.progress().missed), (0, lacking));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn deletion_of_another_room_that_the_receiver_knows_precedes_the_returned_one() {
     for has_failover in [false, true] {
         let (node, webhook, mut _running) = delivered_room().await;
