@@ -104,6 +104,9 @@ async fn read_only_cluster_says_so_and_waits_with_its_schedule_and_its_restore_i
     let scheduled = scratch.path().join("scheduled");
     let mut cluster = Cluster::start_with_settings(Setup::plain(1), &ONE_NODE).await.unwrap();
     run(&cluster, &["room", "publish", "lobby", "first"]).await;
+    run(&cluster, &["room", "keep-deleted", "on"]).await;
+    run(&cluster, &["room", "create", "gone"]).await;
+    run(&cluster, &["room", "delete", "gone", "--yes"]).await;
     run(&cluster, &["read-only", "on"]).await;
     run(&cluster, &["user", "erase", "cli", "--yes", "--delay", "1s"]).await;
     cluster.stop(0).await.unwrap();
@@ -115,10 +118,13 @@ async fn read_only_cluster_says_so_and_waits_with_its_schedule_and_its_restore_i
         &["room", "publish", "lobby", "refused"],
         &["room", "delete", "lobby", "--yes"],
         &["room", "rollback", "lobby", "01890a5d-ac96-774b-bcce-b302099a8057"],
+        &["room", "set", "lobby", "--retain-messages", "1"],
+        &["room", "purge", "gone", "--yes"],
+        &["room", "undelete", "gone"],
         &["user", "erase", "ann", "--yes"],
     ] {
         let (code, said) = cluster.roomkeeper(command).await.unwrap();
-        assert!(code != 0 && said.contains("`roomkeeper read-only off`"), "{command:?}: {said}");
+        assert!(code == 1 && said.contains("`roomkeeper read-only off`"), "{command:?}: {said}");
     }
     assert!(!run(&cluster, &["user", "erased"]).await.contains("ann"));
     let last = back_up(&cluster, &place).await;

@@ -7,10 +7,12 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::Args;
 use reqwest::{Method, StatusCode};
+use roomkeeper_meta::read_only;
 use roomkeeper_tls::explain;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::trouble::ReadOnly;
 use crate::{ConnectArgs, admin_answer, admin_url, is_loopback};
 
 /// Longer than a node waits for meta's leader.
@@ -93,7 +95,7 @@ impl AdminArgs {
     /// Asks one node after the other until one answers, or refuses with a reason.
     ///
     /// # Errors
-    /// None does, one finds the request invalid, or none advertises an admin address.
+    /// None does, one finds the request invalid, the read-only mode refuses it, or none advertises an admin address.
     pub async fn send(
         &self,
         connect: &ConnectArgs,
@@ -154,6 +156,7 @@ impl AdminArgs {
             let status = answer.status();
             match (status, admin_answer(answer).await) {
                 (_, Ok(answer)) => return Ok(Ok((address, answer.bytes().await?))),
+                (StatusCode::CONFLICT, Err(why)) if why == read_only::NOTICE => bail!(ReadOnly),
                 (StatusCode::CONFLICT, Err(why)) => return Ok(Err(why)),
                 // Every node would find the same mistake. A 400 without a reason may be a proxy's.
                 (StatusCode::BAD_REQUEST, Err(why)) if why != status.to_string() => bail!("{why}"),

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue};
 use roomkeeper_client::Error;
 use roomkeeper_client::protocol::{Cause, ErrorCode};
+use roomkeeper_meta::read_only::NOTICE;
 
 use super::print;
 
@@ -20,6 +21,15 @@ pub const NO_ANSWER: u8 = 2;
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ConfigError(pub String);
+
+/// The read-only mode refuses the command.
+#[derive(Debug, thiserror::Error)]
+#[error("{NOTICE}")]
+pub struct ReadOnly;
+
+fn is_read_only(error: &(dyn std::error::Error + 'static)) -> bool {
+    error.is::<ReadOnly>() || error.downcast_ref().and_then(Error::server_cause) == Some(Cause::ReadOnly)
+}
 
 /// Prints an error with what to do about it, and chooses the exit code.
 pub fn report(error: &anyhow::Error) -> ExitCode {
@@ -54,12 +64,18 @@ pub fn report_usage(mut error: clap::Error) -> ExitCode {
 pub fn code(error: &anyhow::Error) -> u8 {
     match error.downcast_ref::<Error>() {
         Some(Error::Server(_) | Error::Deleted | Error::Recreated | Error::Trimmed { .. }) => NO,
+        _ if error.is::<ReadOnly>() => NO,
         _ => NO_ANSWER,
     }
 }
 
 /// The error and what to do next.
 fn explain(error: &anyhow::Error) -> String {
+    if let Some(depth) = error.chain().position(is_read_only) {
+        let contexts = error.chain().take(depth).map(ToString::to_string);
+        let parts: Vec<String> = contexts.chain([ReadOnly.to_string()]).collect();
+        return print::harmless(&format!("error: {}", parts.join(": ")));
+    }
     let mut text = format!("error: {error:#}");
     // Only errors of the configuration have lines of their own, and nobody else has a part in them.
     if !error.is::<ConfigError>() {
@@ -155,6 +171,16 @@ mod tests {
         assert_eq!(code(&anyhow::Error::new(Error::Server(no)).context("reading")), NO);
         assert_eq!(code(&anyhow::Error::new(refused())), NO_ANSWER);
         assert_eq!(code(&anyhow::anyhow!("no such file")), NO_ANSWER);
+    }
+
+    #[test]
+    fn every_refusal_of_a_read_only_cluster_has_one_text_and_one_code() {
+        let of_node =
+            roomkeeper_client::protocol::Error::new(ErrorCode::Unavailable, "read-only [read_only]");
+        for error in [anyhow::Error::new(Error::Server(of_node)), anyhow::Error::new(ReadOnly)] {
+            let error = error.context("cannot restore a");
+            assert_eq!((explain(&error), code(&error)), (format!("error: cannot restore a: {NOTICE}"), NO));
+        }
     }
 
     #[test]

@@ -71,7 +71,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("files", "types auth room objects cluster owner admin timing"),
     ("client", "types text protocol tls net timing"),
     ("bench", "text client"),
-    ("cli", "types auth objects backup client bench text tls"),
+    ("cli", "types auth objects meta backup client bench text tls"),
     (
         "roomkeeper",
         "types sabotage text protocol auth tls net sandbox objects datadir cluster backup admin outbound identity owner gateway monitoring webhooks services erasure files client bench cli platform",

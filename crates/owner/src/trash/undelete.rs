@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use roomkeeper_auth::{Identity, Role};
+use roomkeeper_cluster::read_only;
 use roomkeeper_fair::Mutex;
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use roomkeeper_types::{LifeId, RoomName, UserId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -165,6 +166,7 @@ fn explain(error: Error) -> String {
             "another room has that name now, and the deleted one is still kept: delete the other room first, or undelete under another name"
                 .to_owned()
         }
+        _ if error.cause == Some(Cause::ReadOnly) => read_only::NOTICE.to_owned(),
         code if code.is_unknown() => {
             format!("the undelete was interrupted: {}. Unless the room is back, run it again", error.message)
         }

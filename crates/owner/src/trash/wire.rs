@@ -1,7 +1,8 @@
 //! Requests to a shard's owner, and its answers. Both are JSON. The crate `cluster` carries them.
 
 use bytes::Bytes;
-use roomkeeper_protocol::Error;
+use roomkeeper_cluster::read_only;
+use roomkeeper_protocol::{Cause, Error};
 use roomkeeper_room::trash::TrashedRoom;
 use roomkeeper_types::{LifeId, RoomName, ShardId, Timestamp, UserId};
 use serde::de::DeserializeOwned;
@@ -118,6 +119,9 @@ impl TrashError {
 
 impl From<Error> for TrashError {
     fn from(error: Error) -> Self {
+        if error.cause == Some(Cause::ReadOnly) {
+            return Self::Refused(read_only::NOTICE.to_owned());
+        }
         Self::Unavailable(error.message)
     }
 }

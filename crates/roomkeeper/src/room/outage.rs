@@ -6,8 +6,10 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use roomkeeper_client::protocol::Cause;
 use roomkeeper_client::{Connection, ConnectionState, Error, Room};
-use roomkeeper_cluster::{SubmitError, read_only};
+use roomkeeper_cluster::SubmitError;
 use tokio::time::sleep;
+
+use crate::cli::trouble::ReadOnly;
 
 /// How long a full owner may take to hand the room to a node with space.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
@@ -33,7 +35,7 @@ pub(super) async fn until_outage<T>(room: &Room, write: impl Future<Output = T>)
         biased;
         result = write => Ok(result),
         Some(cause) = lasting => match cause {
-            Cause::ReadOnly => bail!("{}", read_only::NOTICE),
+            Cause::ReadOnly => bail!(ReadOnly),
             _ => bail!("{}: `roomkeeper status` names the node and the remedy", SubmitError::DiskFull),
         }
     }
