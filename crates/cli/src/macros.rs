@@ -25,6 +25,6 @@ macro_rules! println {
 /// As `std::eprintln!`, with harmless arguments.
 #[macro_export]
 macro_rules! eprintln {
-    () => { std::eprintln!() };
-    ($($all:tt)+) => { std::eprintln!("{}", $crate::formatted!($($all)+)) };
+    () => { $crate::print::write_error("\n") };
+    ($($all:tt)+) => { $crate::print::write_error(&($crate::formatted!($($all)+) + "\n")) };
 }

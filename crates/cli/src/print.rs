@@ -1,14 +1,22 @@
 //! Output: tables and numbers for people, one JSON object for programs.
 
-use std::io::{Write, stdout};
+use std::io::{Write, stderr, stdout};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use comfy_table::{CellAlignment, presets};
+use nix::sys::signal::{SigSet, Signal};
 pub use roomkeeper_bench::numbers::{count, grouped as number};
 use serde::Serialize;
 
 use crate::trouble::NO_ANSWER;
+
+/// Whether [`defer_failure`] is running.
+static IS_DEFERRING: AtomicBool = AtomicBool::new(false);
+/// Why standard output first failed.
+static DEFERRED: OnceLock<String> = OnceLock::new();
 
 /// A table whose cells are [`harmless`].
 pub struct Table(comfy_table::Table);
@@ -80,9 +88,38 @@ pub fn harmless_arguments(template: &str, text: &str) -> String {
 /// Writes to standard output. If that fails, as on a full disk, the program ends with an error where `std` would panic.
 pub fn write(text: &str) {
     if let Err(error) = stdout().write_all(text.as_bytes()) {
-        eprintln!("error: cannot write to standard output: {error}");
-        std::process::exit(NO_ANSWER.into());
+        let failure = DEFERRED.get_or_init(|| format!("cannot write to standard output: {error}"));
+        if !IS_DEFERRING.load(Ordering::Relaxed) {
+            eprintln!("error: {failure}");
+            std::process::exit(NO_ANSWER.into());
+        }
     }
+}
+
+/// Writes to standard error. A failure cannot be reported anywhere, so it is ignored where `std` would panic.
+pub fn write_error(text: &str) {
+    let _ = stderr().write_all(text.as_bytes());
+}
+
+/// Runs a command that prints between its changes. A closed or full output ends the program only after the last change.
+///
+/// Await it on the main thread: the runtime's threads always block SIGPIPE.
+///
+/// # Errors
+/// The command fails, or standard output did.
+pub async fn defer_failure<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
+    let closed_pipe = SigSet::from(Signal::SIGPIPE);
+    closed_pipe.thread_block()?;
+    IS_DEFERRING.store(true, Ordering::Relaxed);
+    let result = command.await;
+    IS_DEFERRING.store(false, Ordering::Relaxed);
+    let value = result?;
+    // Delivers a pending signal.
+    closed_pipe.thread_unblock()?;
+    if let Some(failure) = DEFERRED.get() {
+        bail!("{failure}");
+    }
+    Ok(value)
 }
 
 /// Prints several lines. Other people's text in them must be [`harmless`] already, or it could add lines.

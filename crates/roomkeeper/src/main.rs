@@ -49,6 +49,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 use tokio::runtime::Builder;
 
+use cli::print::defer_failure;
 use cli::trouble::{FINE, report, report_usage};
 use serve::ServeError;
 
@@ -204,8 +205,8 @@ async fn run(command: Command) -> ExitCode {
         Command::Serve(args) => return serve::exit(serve::run(args).await),
         Command::Config(ConfigCommand::Local(command)) => return serve::exit(serve::config(command)),
         Command::Config(ConfigCommand::Show(args)) => settings::show(*args).await,
-        Command::Init(args) => setup::init(args).await,
-        Command::Join(args) => setup::join(args).await,
+        Command::Init(args) => defer_failure(setup::init(args)).await,
+        Command::Join(args) => defer_failure(setup::join(args)).await,
         Command::Invite(args) => setup::invite(args).await.map(|()| FINE),
         Command::Profile(command) => setup::profile(command).await.map(|()| FINE),
         Command::Completions { shell } => manual::completions(shell, Cli::command()).map(|()| FINE),
@@ -217,6 +218,9 @@ async fn run(command: Command) -> ExitCode {
         Command::Events(args) => events::run(args).await,
         Command::Node(args) => node::run(args).await,
         Command::Upgrade(args) => upgrade::run(args).await,
+        Command::Backup(command @ backup::BackupCommand::Create { .. }) => {
+            defer_failure(backup::run(command)).await
+        }
         Command::Backup(command) => backup::run(command).await,
         Command::Recover(args) => recover::run(args).await,
         Command::Room(args) => room::run(args).await.map(|()| FINE),
@@ -232,8 +236,8 @@ async fn run(command: Command) -> ExitCode {
         Command::Audit(args) => audit::run(args).await,
         Command::Login(args) => login::run(args).await.map(|()| FINE),
         Command::Logout(args) => login::forget(&args.urls).map(|()| FINE),
-        Command::Token(args) => token::run(args).await,
-        Command::Cert(command) => cert::run(command).await.map(|()| FINE),
+        Command::Token(args) => defer_failure(token::run(args)).await,
+        Command::Cert(command) => defer_failure(cert::run(command)).await.map(|()| FINE),
         Command::Replay(args) => replay::run(args).await,
         Command::Bench(args) => bench::run(args).await.map(|()| FINE),
         // It needs no runtime, see `main`.

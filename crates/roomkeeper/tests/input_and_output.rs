@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -56,6 +58,33 @@ fn full_disk_under_standard_output_is_an_error() {
     let output = command.output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.code() == Some(2) && said.contains("cannot write to standard output"), "{said}");
+}
+
+#[test]
+fn closed_output_does_not_stop_a_command_between_its_changes() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let (sender, requests) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        // The refusal goes to standard error.
+        for status in ["200 OK", "409 Conflict", "200 OK"] {
+            let (mut socket, _) = listener.accept().unwrap();
+            let mut request = Vec::new();
+            let mut reader = BufReader::new(&socket);
+            while !request.ends_with(b"\r\n\r\nnull") {
+                assert_ne!(reader.read_until(b'l', &mut request).unwrap(), 0);
+            }
+            sender.send(request).unwrap();
+            write!(socket, "HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
+        }
+    });
+    let (reader, closed) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_roomkeeper"));
+    command.env_clear().args(["user", "cancel-erasure", "u1", "u2", "u3", "--admin", &address]);
+    command.args(["--url", &format!("http://{address}")]).stdout(closed.try_clone().unwrap()).stderr(closed);
+    assert!(!command.status().unwrap().success());
+    assert_eq!(requests.try_iter().count(), 3);
 }
 
 #[test]

@@ -122,7 +122,7 @@ fn parse_version(text: &str) -> Result<AppVersion, String> {
 /// Runs it. Exit code 1: refused, or an app does not load, or (`logs`) some node did not answer.
 pub(crate) async fn run(AppArgs { command, connect }: AppArgs) -> Result<u8> {
     match command {
-        AppCommand::Deploy { path, admin } => deploy(&connect, &admin, &path).await,
+        AppCommand::Deploy { path, admin } => print::defer_failure(deploy(&connect, &admin, &path)).await,
         AppCommand::List { json, admin } => list(&connect, &admin, json).await,
         AppCommand::Logs { app, last, follow, json, admin } => {
             let path = match app {

@@ -6,17 +6,16 @@ mod schedule;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Error, Result, bail};
+use anyhow::{Context, Error, Result};
 use clap::{Args, Subcommand};
 use reqwest::{Method, Response};
-use roomkeeper_cluster::read_only::NOTICE;
 use roomkeeper_erasure::{Download, ERASURES_PATH, EraseRequest, Erasure, erasure_path, export_path};
 use roomkeeper_types::UserId;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use crate::cli::admin::AdminArgs;
-use crate::cli::trouble::{FINE, NO};
+use crate::cli::trouble::{FINE, NO, ReadOnly};
 use crate::cli::{ConnectArgs, admin_answer, admin_url, input, print};
 use crate::read_only;
 
@@ -104,18 +103,18 @@ pub(crate) async fn run(UserArgs { command, connect }: UserArgs) -> Result<u8> {
             }
             let cluster = (&admin, &connect);
             if delay.is_none() && read_only::is_on(&admin, &connect).await {
-                bail!("no erasure was begun: {NOTICE}");
+                return Err(ReadOnly).context("no erasure was begun");
             }
             if !yes {
                 confirm::confirm(cluster, &names, delay).await?;
             }
             return match delay {
-                Some(delay) => schedule::add(cluster, &names, delay, revoke_for).await,
+                Some(delay) => print::defer_failure(schedule::add(cluster, &names, delay, revoke_for)).await,
                 None => erase(cluster, &names, revoke_for).await,
             };
         }
         UserCommand::CancelErasure { names, admin } => {
-            return schedule::cancel((&admin, &connect), &names).await;
+            return print::defer_failure(schedule::cancel((&admin, &connect), &names)).await;
         }
         UserCommand::Erased { scheduled: true, json, admin } => {
             schedule::list((&admin, &connect), json).await?
@@ -181,7 +180,7 @@ async fn erase((admin, connect): Cluster<'_>, names: &[UserId], revoke_for: Dura
                 Ok(_) | Err(_) => {}
             }
             if known.finished.is_none() && read_only::is_on(admin, connect).await {
-                bail!("the erasure of {} has begun, and waits: {NOTICE}", known.user);
+                return Err(ReadOnly).context(format!("the erasure of {} has begun, and waits", known.user));
             }
         }
         known.report().iter().for_each(|line| println!("{line}"));
