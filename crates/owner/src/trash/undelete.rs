@@ -101,7 +101,7 @@ impl Trash {
         }
         let ending = async { job.end.wait_for(Option::is_some).await.ok().and_then(|end| end.clone()) };
         let Ok(end) = timeout(WAIT, ending).await else { return Ok(Progress::Running { is_new }) };
-        let result = end.map_or_else(|| Err("the undelete has stopped".to_owned()), |end| end.result);
+        let result = end.map_or_else(|| Err(interrupted("the node is stopping")), |end| end.result);
         if result.is_err() {
             // The next request tries again.
             self.jobs.0.lock().retain(|other, job| *other != life || job.is_running());
@@ -167,9 +167,11 @@ fn explain(error: Error) -> String {
                 .to_owned()
         }
         _ if error.cause == Some(Cause::ReadOnly) => read_only::NOTICE.to_owned(),
-        code if code.is_unknown() => {
-            format!("the undelete was interrupted: {}. Unless the room is back, run it again", error.message)
-        }
+        code if code.is_unknown() => interrupted(&error.message),
         _ => format!("the room was not undeleted: {}", error.message),
     }
+}
+
+fn interrupted(reason: &str) -> String {
+    format!("the undelete was interrupted: {reason}. Unless the room is back, run it again")
 }
