@@ -27,7 +27,7 @@ impl Expected {
             Bug::DeliverBeforeCommit => Self { scenario: "lost-quorum", invariant: "I2" },
             Bug::ZombieKeepsAcking => Self { scenario: "zombies", invariant: "I1" },
             // An owner that wakes hears of its successor before it answers a new read.
-            Bug::StaleRead => Self { scenario: "partitions", invariant: "I10" },
+            Bug::StaleRead => Self { scenario: "deposed", invariant: "I10" },
             Bug::PartialBulk => Self { scenario: "kills", invariant: "I15" },
             Bug::ShortLogVotes => Self { scenario: "late-blackout", invariant: "I2" },
             Bug::ReplicaIdReused => Self { scenario: "lost-log", invariant: "I2" },

@@ -120,6 +120,11 @@ fn relayed(seed: u64) -> Plan {
     })
 }
 
+/// A writer at each node of each room, so that the majority's new owner acks while readers can still reach the former one.
+fn on_both_sides(seed: u64) -> Plan {
+    through_restarts(Plan { seed, writers: 3, pinned_writers: true, members: false, ..Plan::new("r", 3) })
+}
+
 /// Large messages: a database sets tens of MiB aside for its log, and lives on that while a disk is full.
 fn large(seed: u64) -> Plan {
     Plan { filling: 16_000..=24_000, pause: ms(24), ..memberless(seed) }
@@ -356,6 +361,21 @@ pub const SUITE: &[Scenario] = &[
             vec![cut(Shape::Isolate), cut(Shape::Deaf), cut(Shape::Mute), cut(Shape::Bridge)]
         },
         at_least: &[("packets_dropped", 4), ("elections", 1)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "deposed",
+        about: "an owner that is cut off from the other nodes, which go on acking, but not from its readers",
+        needs: &[Need::Partitions],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Production,
+        plan: on_both_sides,
+        steps: |_, _| {
+            let isolate = || Step::new(Partition::new(Target::Owner, Shape::Isolate), ms(5_000));
+            vec![isolate(), isolate()]
+        },
+        at_least: &[("packets_dropped", 2), ("elections", 2)],
         at_most: &[],
     },
     Scenario {
