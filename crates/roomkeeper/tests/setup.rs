@@ -51,6 +51,14 @@ impl Machine {
         said.split_whitespace().find(|word| word.starts_with("rk1.")).unwrap().to_owned()
     }
 
+    /// Runs the single node in `dir` until it has written a backup to the folder `saved`.
+    fn back_up(&self, dir: &str, flags: &str) {
+        self.succeeds(&format!(
+            "for _ in $(/usr/bin/seq 300); do roomkeeper backup create saved {flags} >&2 && break; /bin/sleep 0.2; done \
+             | roomkeeper serve --config {dir}/roomkeeper.toml --until-stdin-closes"
+        ));
+    }
+
     /// The command fails with these words, and changes no file.
     fn refuses(&self, line: &str, words: &str) {
         let before = files(self.root.path());
@@ -311,8 +319,18 @@ fn completions_and_man_pages_cover_the_visible_commands() {
 }
 
 #[test]
+fn failed_restore_on_a_new_machine_leaves_no_file() {
+    let machine = Machine::new();
+    machine.init("--dir old");
+    for flags in ["--backup-place mistyped --expected-nodes 20", "--keys old --nodes 1 --port 7800"] {
+        machine.refuses(&format!("roomkeeper init $HOST --restore nowhere {flags}"), "nothing was restored");
+    }
+}
+
+#[test]
 fn failed_restore_leaves_no_permission_to_found_a_cluster_and_can_be_repeated() {
     let machine = Machine::new();
+    machine.init("");
     for _ in 0..2 {
         let (code, said) = machine.run("roomkeeper init $HOST --restore nowhere");
         assert!(code == 2 && said.contains("nothing was restored"), "{said}");
@@ -329,12 +347,12 @@ fn failed_restore_leaves_no_permission_to_found_a_cluster_and_can_be_repeated() 
 }
 
 #[test]
-fn repeated_restore_accepts_the_same_flags_and_names_those_that_differ() {
+fn restore_into_a_kept_setup_accepts_the_same_flags_and_names_those_that_differ() {
     let machine = Machine::new();
     fs::write(machine.path("my.key"), "0f".repeat(32)).unwrap();
     let init = "roomkeeper init $HOST --restore nowhere";
     let all = "--backup-place saved --backup-key-file my.key --zone a --alias a.test --listen $HOST --token-keys main-2";
-    machine.run(&format!("{init} {all}"));
+    machine.init(all);
     let (_, said) = machine.run(&format!("{init} {all}"));
     assert!(said.contains("nothing was restored") && !said.contains("differs"), "{said}");
     machine.refuses(&format!("{init} --backup-place other"), "set backup.place there");
@@ -353,10 +371,7 @@ fn only_a_successful_restore_installs_its_backup_key() {
     fs::write(machine.path("my.key"), &key).unwrap();
     fs::write(machine.path("wrong.key"), "aa".repeat(32)).unwrap();
     machine.init("--dir old --nodes 1");
-    machine.succeeds(
-        "for _ in $(/usr/bin/seq 300); do roomkeeper backup create saved --key-file my.key >&2 && break; /bin/sleep 0.2; done \
-         | roomkeeper serve --config old/roomkeeper.toml --until-stdin-closes",
-    );
+    machine.back_up("old", "--key-file my.key");
     let init = "roomkeeper init $HOST --keys old --restore saved";
     let with_key = |file: &str| format!("{init} --backup-place new --backup-key-file {file}");
     let (_, said) = machine.run(&with_key("wrong.key"));
@@ -438,14 +453,13 @@ fn nodes_rotate_to_the_same_token_key_and_accept_the_former_until_it_is_retired(
 #[test]
 fn restore_takes_the_token_keys_of_a_former_setup_whose_authority_has_changed() {
     let machine = Machine::new();
-    machine.init("--token-keys main-2");
+    machine.init("--token-keys main-2 --nodes 1");
+    machine.back_up("etc", "");
     machine.init("--dir new");
     for name in ["ca.crt", "ca.key"] {
         fs::copy(machine.path("new").join(name), machine.path("etc").join(name)).unwrap();
     }
-    // The set-up is written before the backup is read.
-    let (_, said) = machine.run("roomkeeper init $HOST --dir restored --keys etc --restore nowhere");
-    assert!(said.contains("nothing was restored"), "{said}");
+    machine.init("--dir restored --keys etc --restore saved");
     let text = |name: &str| fs::read_to_string(machine.path(name)).unwrap();
     assert_eq!(text("restored/token-2.key"), text("etc/token-2.key"));
     assert!(!text("restored/roomkeeper.toml").contains("main EdDSA"));

@@ -12,16 +12,18 @@ use toml::{Table, Value};
 
 use super::backup_key::BackupKey;
 use super::backups;
-use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
+use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG, NODE_CERTIFICATE, NODE_KEY};
 use super::former_keys::FormerKeys;
 use super::join::{command, lifetime, terms};
 use super::keys::{Keys, SAFE_DEFAULTS};
 use super::machine::{Machine, MachineArgs, address, host, peer};
+use super::new_files::NewFiles;
 use super::profile;
 use super::restore::restore;
 use super::rotate::adopt_restored_keys;
 use crate::cli::backups::place;
 use crate::cli::input;
+use crate::cli::profile::FILE as PROFILE;
 use crate::config::{Config, load, set};
 use crate::serve::restore::{RestoreArgs, holds_node};
 use crate::token_keys::Generation;
@@ -86,7 +88,7 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
         args.restore.set_min_shards(shards_for(expected_nodes.max(args.nodes.map_or(0, u32::from))));
     }
     let folder = args.machine.open_folder()?;
-    // A restore keeps the set-up of the former cluster, or of its own failed attempt.
+    // A restore keeps the set-up of the former cluster, or of an interrupted attempt.
     let keeps_setup = args.restore.is_given() && args.peers.is_empty() && folder.path(CONFIG).exists();
     let former = keeps_setup.then(|| folder.config()).transpose()?;
     let machine = args.machine.machine(folder, args.host.clone(), former.as_ref())?;
@@ -101,19 +103,14 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     let usual_nodes = founder.map_or(3, |founder| founder.cluster.initial_nodes.max(1));
     let nodes = args.nodes.unwrap_or(u8::try_from(usual_nodes)?);
     let keys = match &former {
-        Some(former) => reuse_setup(&args, &machine, former)?,
+        Some(former) => {
+            let keys = reuse_setup(&args, &machine, former)?;
+            restore_into_setup(&args, &machine, nodes).await?;
+            keys
+        }
         None => set_up_first(&args, &machine, nodes).await?,
     };
     if args.restore.is_given() {
-        let mut config = machine.folder.config()?;
-        config.cluster.initial_nodes = nodes.into();
-        let backup_key = choose_backup_key(&args, &machine, &config).await?;
-        config.backup.key_file = config.backup.key_file.or_else(|| args.backup_key_file.clone());
-        restore(&args.restore, config).await?;
-        // Only now, so that a failed attempt leaves no wrong key.
-        if let Some(key) = backup_key {
-            key.add_to(&machine.folder)?;
-        }
         adopt_restored_keys(&machine.folder)?;
     }
 
@@ -146,6 +143,16 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     started
 }
 
+async fn restore_into_setup(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<()> {
+    let mut config = machine.folder.config()?;
+    config.cluster.initial_nodes = nodes.into();
+    let backup_key = choose_backup_key(args, machine, &config).await?;
+    config.backup.key_file = config.backup.key_file.or_else(|| args.backup_key_file.clone());
+    restore(&args.restore, config).await?;
+    // Only now, so that a kept set-up gets no wrong key.
+    backup_key.map_or(Ok(()), |key| key.add_to(&machine.folder))
+}
+
 /// The key to install once the restore has succeeded.
 async fn choose_backup_key(args: &InitArgs, machine: &Machine, config: &Config) -> Result<Option<BackupKey>> {
     if config.backup.key_file.is_some() {
@@ -175,7 +182,7 @@ fn warn_of_plain_backups(args: &InitArgs, config: &Config) {
     }
 }
 
-/// Writes a new set-up. Unless a restore follows, its first start may found a cluster.
+/// Writes a new set-up, and restores the backup into it. Without a restore, its first start may found a cluster.
 async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<Keys> {
     if let Some(file) = machine.folder.earlier_file() {
         bail!(
@@ -218,8 +225,24 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     if !args.restore.is_given() {
         files.insert(0, (marker, String::new(), Access::NodeOwns));
     }
-    machine.write(files, issue(&keys, machine)?, settings, None)?;
-    profile::remember(&machine.folder, profile::store(&machine.folder)?);
+    let names = files.iter().map(|(name, ..)| name.as_str());
+    let names = names.chain([NODE_KEY, NODE_CERTIFICATE, CONFIG, PROFILE]);
+    let paths = names.map(|name| machine.folder.path(name)).collect();
+    let (profile, new_files) = NewFiles::record(paths, || {
+        machine.write(files, issue(&keys, machine)?, settings, None)?;
+        profile::store(&machine.folder)
+    })?;
+    if args.restore.is_given()
+        && let Err(error) = restore_into_setup(args, machine, nodes).await
+    {
+        let dir = machine.folder.dir().display();
+        match new_files.remove(&machine.data_dir) {
+            Ok(()) => eprintln!("note: the restore has failed, so the new set-up in {dir} is removed."),
+            Err(why) => eprintln!("warning: the new set-up in {dir} is kept: {why:#}"),
+        }
+        return Err(error);
+    }
+    profile::remember(&machine.folder, profile);
     Ok(keys)
 }
 

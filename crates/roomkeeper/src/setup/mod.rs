@@ -10,6 +10,7 @@ mod init;
 mod join;
 mod keys;
 mod machine;
+mod new_files;
 mod profile;
 mod restore;
 mod rotate;
