@@ -133,7 +133,7 @@ async fn restore_suspends_a_scheduled_erasure_until_an_operator_decides() {
     let scheduled = wait_for(&node, "/v1/scheduled-erasures", |all| all.len() == 2).await;
     assert!(scheduled.iter().all(|erasure| erasure["state"] == "suspended"), "{scheduled:?}");
     let reported = async {
-        while !restored.roomkeeper(&["doctor"]).await.unwrap().1.contains("suspended the erasure of ann") {
+        while !restored.roomkeeper(&["doctor"]).await.unwrap().1.contains("suspended 2 erasures") {
             sleep(PAUSE).await;
         }
     };

@@ -52,19 +52,25 @@ async fn step(node: &Node, rooms: &Rooms, scheduled: &[Record]) -> Result<(), St
     }
     let now = node.clock().now();
     let mut outcome = Ok(());
+    let mut suspended = Vec::new();
     for record in scheduled {
         if let Err(error) = advance(node, rooms, record, now).await {
             tracing::warn!(%error, "a scheduled erasure has not begun, and is tried again");
             outcome = Err(format!("the erasure of {} has not begun: {error}", record.erasure.user));
-        } else if record.erasure.state == ScheduleState::Suspended && outcome.is_ok() {
-            outcome = Err(format!(
-                "the restore has suspended the erasure of {}, which may have been cancelled after the backup. Repeat \
-                 `roomkeeper user erase`, or run `roomkeeper user cancel-erasure`",
-                record.erasure.user
-            ));
+        } else if record.erasure.state == ScheduleState::Suspended {
+            suspended.push(&record.erasure.user);
         }
     }
-    outcome
+    outcome?;
+    let which = match suspended.as_slice() {
+        [] => return Ok(()),
+        [user] => format!("the erasure of {user}"),
+        all => format!("{} erasures (see `roomkeeper user erased --scheduled`)", all.len()),
+    };
+    Err(format!(
+        "the restore has suspended {which}, which may have been cancelled after the backup. Repeat `roomkeeper user erase`, or run \
+         `roomkeeper user cancel-erasure`"
+    ))
 }
 
 /// Every step is idempotent, so another node can continue after any of them.
