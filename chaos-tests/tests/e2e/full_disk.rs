@@ -28,6 +28,9 @@ async fn full_cluster_says_so_and_lists_its_largest_rooms() {
 
     let (code, said) = cluster.roomkeeper(&["room", "publish", "a", "more"]).await.unwrap();
     assert!(code == 2 && said.contains("error: the disk is full"), "{said}");
+    let with_file = ["room", "publish", "a", "more", "--file", env!("CARGO_MANIFEST_PATH")];
+    let (code, said) = cluster.roomkeeper(&with_file).await.unwrap();
+    assert!(code == 2 && said.contains("error: the disk of n"), "{said}");
     let (_, said) = cluster.roomkeeper(&["status"]).await.unwrap();
     assert!(said.contains("roomkeeper room largest"), "{said}");
     assert_eq!(largest(&cluster).await, ["b", "~ann:notes", "c"]);

@@ -47,6 +47,8 @@ pub struct Client {
     pub(crate) has_format_5: Arc<AtomicBool>,
     /// Tells all windows the room and root of each thread that one of them has marked as read.
     pub(crate) thread_marks: broadcast::Sender<(RoomName, MessageId)>,
+    /// A node's latest refusal of an HTTP request.
+    pub(crate) http_refusals: watch::Sender<Option<roomkeeper_protocol::Error>>,
 }
 
 impl Client {
@@ -85,6 +87,7 @@ impl Client {
             budget: Arc::default(),
             has_format_5: Arc::default(),
             thread_marks: broadcast::Sender::new(THREAD_MARKS_MAX),
+            http_refusals: watch::Sender::default(),
         })
     }
 

@@ -496,6 +496,7 @@ impl Client {
         if let Ok(error) = decode_error_json(&body) {
             let is_about_token = error.code == ErrorCode::Unauthorized;
             let blame = token.filter(|_| is_about_token).and_then(|token| blame_source(config, &token));
+            self.http_refusals.send_replace(Some(error.clone()));
             return Err(blame.unwrap_or_else(|| error.into()));
         }
         Err(Error::Refused { url: origin(url), status: status.as_u16(), message: words(&body), retry_after })

@@ -13,6 +13,7 @@ use reqwest::{Response, Url};
 use roomkeeper_protocol::{Cause, Command, ErrorCode, FILES_FEATURE, Publish, PublishOk, RoomRef, validate};
 use roomkeeper_timing::Backoff;
 use roomkeeper_types::{Attachment, LifeId, MessageId};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::rest::at;
@@ -87,6 +88,13 @@ impl Room {
         };
         let text = format!("{name} has {size} bytes; a file has at most {max} bytes");
         Err(roomkeeper_protocol::Error::new(ErrorCode::TooLarge, text).into())
+    }
+
+    /// A node's latest refusal of an HTTP request of this room's client. Uploads retry without the room's socket,
+    /// so [`Room::connection`] does not show why they wait.
+    #[must_use]
+    pub fn http_refusals(&self) -> watch::Receiver<Option<roomkeeper_protocol::Error>> {
+        self.client.http_refusals.subscribe()
     }
 
     /// Refuses a message that the server would refuse for its form, before any bytes are sent.

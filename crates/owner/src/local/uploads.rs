@@ -2,7 +2,7 @@
 
 use roomkeeper_auth::Identity;
 use roomkeeper_identity::check_uploader;
-use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_protocol::{Cause, Error};
 use roomkeeper_room::row::FileRow;
 use roomkeeper_room::{
     Act, Command, NewUpload, Outcome, Piece, PieceContent, Upload, UploadError, UploadLimits, UploadStep,
@@ -130,7 +130,7 @@ impl LocalRoom {
         let text = format!(
             "the disk of {node} is nearly full, so the room takes no files: an operator has to free space, or set files.place"
         );
-        Err(Error::new(ErrorCode::Unavailable, text))
+        Err(Error::caused_by(Cause::DiskFull, text))
     }
 
     /// Refuses an embedded piece that would take its shard beyond the limit. The pieces in flight may exceed it.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow};
 use roomkeeper_client::protocol::Cause;
 use roomkeeper_client::{Connection, ConnectionState, Error, Room};
 use roomkeeper_cluster::SubmitError;
@@ -25,8 +25,9 @@ pub(super) async fn unless_outage<T>(
 /// The same, but only an outage is the outer error.
 pub(super) async fn until_outage<T>(room: &Room, write: impl Future<Output = T>) -> Result<T> {
     let lasting = async {
-        if next_refusal(room).await? == Cause::ReadOnly {
-            return Some(Cause::ReadOnly);
+        let first = next_refusal(room).await?;
+        if first.is::<ReadOnly>() {
+            return Some(first);
         }
         sleep(HAND_OVER_MAX).await;
         next_refusal(room).await
@@ -34,23 +35,47 @@ pub(super) async fn until_outage<T>(room: &Room, write: impl Future<Output = T>)
     tokio::select! {
         biased;
         result = write => Ok(result),
-        Some(cause) = lasting => match cause {
-            Cause::ReadOnly => bail!(ReadOnly),
-            _ => bail!("{}: `roomkeeper status` names the node and the remedy", SubmitError::DiskFull),
+        Some(refusal) = lasting => Err(refusal),
+    }
+}
+
+/// Waits until an outage next refuses a command or an upload. `None`: the room is closed.
+async fn next_refusal(room: &Room) -> Option<anyhow::Error> {
+    tokio::select! {
+        refusal = next_disconnect(room) => refusal,
+        refusal = next_refused_upload(room) => refusal,
+    }
+}
+
+async fn next_disconnect(room: &Room) -> Option<anyhow::Error> {
+    let mut connection = room.connection();
+    let losses = connection.borrow().losses;
+    let disk_full = format!("{}: `roomkeeper status` names the node and the remedy", SubmitError::DiskFull);
+    let refusal = |now: &Connection| match &now.state {
+        ConnectionState::Waiting(error) if now.losses > losses => outage(error.server_cause()?, &disk_full),
+        _ => None,
+    };
+    let refused = connection.wait_for(|now| refusal(now).is_some()).await.ok()?;
+    refusal(&refused)
+}
+
+/// Keeps the node's text, because a disk stops uploads before it is full, and has another remedy then.
+async fn next_refused_upload(room: &Room) -> Option<anyhow::Error> {
+    let mut refusals = room.http_refusals();
+    loop {
+        refusals.changed().await.ok()?;
+        let refusal =
+            refusals.borrow_and_update().as_ref().and_then(|error| outage(error.cause?, &error.message));
+        if refusal.is_some() {
+            return refusal;
         }
     }
 }
 
-/// Waits until an outage next ends the room's connection. `None`: the room is closed.
-async fn next_refusal(room: &Room) -> Option<Cause> {
-    let mut connection = room.connection();
-    let losses = connection.borrow().losses;
-    let outage = |now: &Connection| match &now.state {
-        ConnectionState::Waiting(error) if now.losses > losses => {
-            error.server_cause().filter(|cause| matches!(cause, Cause::DiskFull | Cause::ReadOnly))
-        }
+fn outage(cause: Cause, disk_full: &str) -> Option<anyhow::Error> {
+    match cause {
+        Cause::ReadOnly => Some(ReadOnly.into()),
+        Cause::DiskFull => Some(anyhow!("{disk_full}")),
         _ => None,
-    };
-    let refused = connection.wait_for(|now| outage(now).is_some()).await.ok()?;
-    outage(&refused)
+    }
 }
