@@ -167,16 +167,7 @@ export class Backend {
 
   /** Removes a member. The last manager gets a successor, and if they are also the last member, the room is deleted. */
   async leave(room: string, user: string): Promise<void> {
-    try {
-      return await this.revoke(room, user);
-    } catch (error) {
-      if (!isRefusal(error, "conflict")) throw error;
-    }
-    const others: Grant[] = [];
-    for await (const grant of this.grants(room)) if (grant.user !== user) others.push(grant);
-    if (others.length === 0) return this.delete(room);
-    await appointSuccessor(this, room, others);
-    await this.revoke(room, user);
+    await this.#handOver(room, user, () => this.revoke(room, user));
   }
 
   /**
@@ -193,7 +184,8 @@ export class Backend {
     for await (const { room, actions } of this.#roomsOf(user)) {
       const meta = await this.#metaOf(room);
       if (meta["direct"] === true) await this.#describe(room, { ...meta, opener: undefined, erased: user });
-      else if (actions?.includes("manage")) await this.leave(room, user);
+      // The user stays a member, because only the rooms where the erasure removes something learn of it.
+      else if (actions?.includes("manage")) await this.#handOver(room, user, () => this.grant(room, user, { actions: ["subscribe"] }));
     }
     const body = { revoke_for_ms: REVOKE_FOR_MS };
     await admin.call({ method: "POST", path: `/v1/erasures/~${encodeURIComponent(user)}`, body, isIdempotent: true });
@@ -260,6 +252,20 @@ export class Backend {
   get #signer(): SigningKey {
     if (!this.#key) throw new TypeError("key: the backend needs one to sign tokens");
     return this.#key;
+  }
+
+  /** Runs `resign`, which the room refuses to its last manager. They get a successor first, or the room is deleted if they are alone. */
+  async #handOver(room: string, user: string, resign: () => Promise<void>): Promise<void> {
+    try {
+      return await resign();
+    } catch (error) {
+      if (!isRefusal(error, "conflict")) throw error;
+    }
+    const others: Grant[] = [];
+    for await (const grant of this.grants(room)) if (grant.user !== user) others.push(grant);
+    if (others.length === 0) return this.delete(room);
+    await appointSuccessor(this, room, others);
+    await resign();
   }
 
   #roomsOf(user: string): AsyncGenerator<ListedRoom> {

@@ -167,7 +167,11 @@ test("erasing hands groups over, and marks direct conversations", async () => {
   await expect(backend.erase("sam", { adminUrl: url })).rejects.toThrow();
   expect(await membersOf(group)).toEqual(["sam*", "tia"]);
   await backend.erase("sam", { adminUrl: url.replace(/\d+$/, (port) => String(Number(port) + 2)) });
-  expect(await membersOf(group)).toEqual(["tia*"]);
+  expect((await membersOf(group)).filter((member) => member.endsWith("*"))).toEqual(["tia*"]);
+  await expect.poll(() => membersOf(group)).toEqual(["tia*"]);
+  // Clients recognize a deleted account by this item.
+  const itemsOf = async (room: string) => (await backend.request<{ items: object[] }>("GET", `/v1/rooms/${room}/messages`)).items;
+  await expect.poll(() => itemsOf(group)).toContainEqual(expect.objectContaining({ kind: "erasure", user: "sam" }));
   await expect.poll(() => membersOf(direct)).toEqual(["tia"]);
   await backend.direct("tia", "sam");
   expect(await metaOf(direct)).toEqual({ direct: true, erased: "sam" });

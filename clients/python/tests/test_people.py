@@ -97,13 +97,17 @@ def test_leaving_and_erasing_hand_a_group_over(node: Node, site: Client) -> None
     site.erase("sam", admin_urls=f"{host}:{int(port) + 2}")
     assert managers_of(site, group) == ["tia"]
     assert site.room(direct)["meta"] == {"direct": True, "erased": "sam"}
+    # The erasure removes the manager, so that the group learns of it.
+    while any(grant["user"] == "sam" for grant in site.grants(group)["grants"]):
+        time.sleep(0.1)
+    assert "erasure" in [item["kind"] for item in site.history(group)["items"]]
 
 
 def test_only_a_room_that_has_lost_its_last_manager_gets_a_successor(node: Node, site: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     group = create_group(site, "uma", ["vic"])
     site.create("team:plain", members=["vic"])
     # An operator's erasure hands nothing over.
-    monkeypatch.setattr("roomkeeper._people.People.leave", AsyncMock())
+    monkeypatch.setattr("roomkeeper._people.People._hand_over", AsyncMock())
     host, port = node.url.rsplit(":", 1)
     site.erase("uma", admin_urls=f"{host}:{int(port) + 2}")
     while managers_of(site, group):

@@ -1,7 +1,8 @@
 """Direct conversations, blocks, leaving and erasing. The Node.js package has the same rules."""
 
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from . import types
@@ -88,8 +89,12 @@ class People:
     async def leave(self, room: str, user: str) -> None:
         # Without a user, the node would revoke the backend's own grant.
         check_user(user)
+        await self._hand_over(room, user, partial(self._client.revoke, room, user))
+
+    async def _hand_over(self, room: str, user: str, resign: Callable[[], Awaitable[object]]) -> None:
+        """The room refuses `resign` to its last manager. They get a successor first, or the room is deleted if they are alone."""
         try:
-            await self._client.revoke(room, user)
+            await resign()
         except RefusedError as error:
             if error.code != "conflict":
                 raise
@@ -100,7 +105,7 @@ class People:
             await self._client.delete(room)
             return
         await self.appoint_successor(room, others)
-        await self._client.revoke(room, user)
+        await resign()
 
     async def appoint_successor(self, room: str, candidates: Iterable[types.Grant]) -> None:
         """Members who may write come first, and among them those who see the most of the room's past."""
@@ -117,7 +122,8 @@ class People:
             if meta.get("direct") is True:
                 await self._client.describe(room, meta=_without_marks(meta) | {"erased": user})
             elif "manage" in actions:
-                await self.leave(room, user)
+                # The user stays a member, because only the rooms where the erasure removes something learn of it.
+                await self._hand_over(room, user, partial(self._client.grant, room, user, ["subscribe"]))
         body = encode_fields(revoke_for_ms=REVOKE_FOR_MS)
         request = Request("POST", ["erasures", f"~{user}"], body=body, is_idempotent=True, token=token, headers={"roomkeeper-admin": "1"})
         await Call(admin, request).run()
