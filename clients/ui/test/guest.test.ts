@@ -175,3 +175,41 @@ test("a page without React mounts one conversation, with its own DOM nodes", asy
   await ann.getByText("Find tutors").waitFor();
   expect(await button(ann, "New, done").count()).toBe(1);
 });
+
+test("a chat that mounts leaves the focus in the page's fields, and takes it from a button or a link", async () => {
+  await create("focus:1", { title: "Focus" });
+  const id = await post(BOB, "focus:1", "Hello");
+  const ann = await open("ann", "", { standalone: true });
+  await ann.evaluate(`import("/standalone.js").then((module) => void Object.assign(globalThis, module))`);
+  await ann.evaluate(() => {
+    const add = (tag, parent = document.body) => parent.appendChild(Object.assign(document.createElement(tag), { tabIndex: 0 }));
+    const shadow = (mode) => document.body.appendChild(document.createElement("div")).attachShadow({ mode });
+    globalThis.controls = {
+      input: add("input"),
+      select: add("select"),
+      shadow: add("input", shadow("open")),
+      closedShadow: add("input", shadow("closed")),
+      frame: add("input", add("iframe").contentDocument.body),
+      button: add("button"),
+      shadowButton: add("button", shadow("open")),
+      link: add("a"),
+    };
+  });
+  for (const name of await ann.evaluate("Object.keys(controls)")) {
+    for (const place of [{ room: "focus:1" }, { room: "focus:1", message: id }]) {
+      await ann.evaluate(
+        ({ name, ...options }) => {
+          controls[name].focus();
+          globalThis.chat = mountChat(document.querySelector("main"), options);
+        },
+        { name, url: urlOf(1), user: "ann", place },
+      );
+      await message(ann, "Hello").waitFor();
+      await ann.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+      const focused = ann.locator(`main ${place.message ? "article" : "textarea"}:focus`);
+      if (/button|link/i.test(name)) await focused.waitFor();
+      else expect.soft(await focused.count(), `${name} ${place.message}`).toBe(0);
+      await ann.evaluate("chat.unmount()");
+    }
+  }
+});

@@ -7,6 +7,7 @@ import { useQuotedId } from "../composer/draft.js";
 import { Typing } from "../composer/typing.js";
 import { useChat } from "../context.js";
 import { explain } from "../errors.js";
+import { mayTakeFocus } from "../focus.js";
 import { focusAtEnd, isTouchScreen } from "../input.js";
 import { useVisibleWindow } from "../members/hidden.js";
 import { Question } from "../message/message.js";
@@ -60,8 +61,7 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
   const isLinkBroken = start.around !== undefined && view.error?.code === "not_found";
 
   useEffect(() => {
-    const isTypingElsewhere = document.activeElement?.matches(":read-write:not(.rk *)");
-    if (isCurrent && !place.message && !isTouchScreen() && !isTypingElsewhere) focusAtEnd(field.current);
+    if (isCurrent && !place.message && !isTouchScreen() && field.current && mayTakeFocus(field.current)) focusAtEnd(field.current);
   }, [place, isCurrent]);
 
   function showLatest(): void {

@@ -2,6 +2,7 @@
 import { useLayoutEffect, useRef, useState } from "react";
 import type { VirtualizerHandle } from "virtua";
 
+import { mayTakeFocus } from "../focus.js";
 import { useWatching } from "./watching.js";
 
 const REPORT_INTERVAL_MS = 100;
@@ -92,7 +93,7 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
       const element = target.shouldFocus && visibleRow(target.id);
       if (element) {
         target.shouldFocus = false;
-        element.focus({ preventScroll: true });
+        if (mayTakeFocus(element)) element.focus({ preventScroll: true });
       }
     }
     reportSoon();
