@@ -192,3 +192,46 @@ test('"Today" becomes "Yesterday" at midnight', async () => {
   await ann.getByRole("heading", { name: "Yesterday" }).waitFor();
   await button(ann, /Yesterday Good night/).waitFor();
 });
+
+test("the note on a broken picture is readable in an own bubble", async () => {
+  await create("broken:1", { direct: true });
+  const ann = await open("ann", "broken:1", { layout });
+  await ann.locator("input[type=file]").setInputFiles({ name: "broken.png", mimeType: "image/png", buffer: Buffer.from("no") });
+  await say(ann, "Look");
+  await ann.getByText("Sent", { exact: true }).waitFor();
+  await ann.locator(".rk-picture > small").waitFor();
+  await inspect(ann, "bubbles-broken-picture");
+});
+
+/** Runs in the page. */
+function scrollUp(list: Element): Promise<unknown> {
+  list.scrollTop -= 300;
+  return new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)));
+}
+
+test.for([
+  ["bubbles", {}],
+  ["list", {}],
+  ["bubbles", PHONE],
+] as const)("the actions of a message that is taller than the list stay in sight: %s %j", async ([layout, device]) => {
+  const room = `tall:${crypto.randomUUID()}`;
+  await create(room, { direct: true });
+  await post("ann", room, `${"A line\n".repeat(120)}The end`);
+  const ann = await open("ann", room, { layout, device });
+  const log = ann.getByRole("log");
+  await ann.getByText("Sent", { exact: true }).waitFor();
+  await log.evaluate(scrollUp);
+  const [list, text] = [await log.boundingBox(), await message(ann, "The end").boundingBox()];
+  // The list ignores pointers while it scrolls.
+  const settle = () => ann.waitForFunction((x) => document.elementFromPoint(x, 300).closest("article"), text.x + 30);
+  await settle();
+  await (device === PHONE ? ann.touchscreen.tap(text.x + 30, 300) : ann.mouse.move(text.x + 30, 300));
+  async function isInSight() {
+    const box = await ann.locator(".rk-actions").boundingBox();
+    return box !== null && box.y >= list.y - 1 && box.y + box.height <= list.y + list.height + 1;
+  }
+  await expect.poll(isInSight).toBe(true);
+  await log.evaluate(scrollUp);
+  await settle();
+  await expect.poll(isInSight).toBe(true);
+});

@@ -17,7 +17,7 @@ import type { ChatAction } from "../types.js";
 import { BUBBLE_REACTIONS, REACTIONS, reactionData, reactionsOf, textOf, threadOf } from "./content.js";
 import { Menu } from "./menu.js";
 import type { Scope } from "./message.js";
-import { useLacksRoomAbove } from "./placement.js";
+import { useLacksRoomAbove, useStayInSight } from "./placement.js";
 
 const NAMED_MAX = 10;
 const COPIED_MS = 3000;
@@ -74,6 +74,7 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
   const moderation = useModeration(room, message);
   const toolbar = useRef<HTMLDivElement>(null);
   const isBelow = useLacksRoomAbove(toolbar);
+  useStayInSight(toolbar, isBelow);
   const picker = useEmojiPicker();
 
   async function copyLink(): Promise<void> {

@@ -44,3 +44,29 @@ export function useLacksRoomAbove(toolbar: RefObject<HTMLElement | null>): boole
   }, [toolbar]);
   return lacksRoom;
 }
+
+/** Slides the actions along their message where an edge of the list would cut them off. `isBelow` says where they start. */
+export function useStayInSight(toolbar: RefObject<HTMLElement | null>, isBelow: boolean): void {
+  useLayoutEffect(() => {
+    const actions = toolbar.current!;
+    const message = actions.closest(".rk-message")!;
+    const log = message.closest(".rk-log");
+    if (!log) return;
+    const slide = (): void => {
+      if (!actions.offsetParent) return;
+      actions.style.translate = "";
+      const own = actions.getBoundingClientRect();
+      const track = message.getBoundingClientRect();
+      const list = log.getBoundingClientRect();
+      const downPx = Math.max(0, Math.min(list.top - own.top, track.bottom - own.bottom));
+      const upPx = Math.max(0, Math.min(own.bottom - list.bottom, own.top - track.top));
+      actions.style.translate = `0 ${isBelow ? -upPx : downPx}px`;
+    };
+    slide();
+    const listening = new AbortController();
+    const { signal } = listening;
+    log.addEventListener("scroll", slide, { signal, passive: true });
+    for (const type of ["pointerenter", "focusin"]) message.addEventListener(type, slide, { signal });
+    return () => listening.abort();
+  }, [toolbar, isBelow]);
+}
