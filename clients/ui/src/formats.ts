@@ -21,6 +21,8 @@ export interface Formats {
   size: (bytes: number) => string;
   /** Some names, and how many of `total` they leave out. */
   names: (names: string[], total: number) => string;
+  /** Like `names`, with an "and" before the last one of all. */
+  namesInSentence: (names: string[], total: number) => string;
 }
 
 /** Backends often write `de_DE` or `de_DE.UTF-8`. Anything else that is not a language tag means the browser's language. */
@@ -42,6 +44,7 @@ export function formatsFor(language: string | undefined): Formats {
   const moment = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "short" });
   const number = new Intl.NumberFormat(locale, { maximumFractionDigits: 1, useGrouping: false });
   const list = new Intl.ListFormat(locale, { style: "narrow" });
+  const enumeration = new Intl.ListFormat(locale, { style: "long" });
   const relative = new Intl.RelativeTimeFormat(locale, { numeric: "auto" });
 
   function nameOfDay(time: number): string | undefined {
@@ -49,6 +52,8 @@ export function formatsFor(language: string | undefined): Formats {
     if (daysAgo === undefined) return undefined;
     return relative.format(-daysAgo, "day").replace(/^./u, (letter) => letter.toLocaleUpperCase(locale));
   }
+
+  const briefNames: Formats["names"] = (names, total) => list.format(names) + (total > names.length ? ` +${total - names.length}` : "");
 
   return {
     language: new Intl.Locale(day.resolvedOptions().locale).language,
@@ -64,6 +69,7 @@ export function formatsFor(language: string | undefined): Formats {
       const power = UNITS.findLastIndex((_, power) => power === 0 || bytes >= 1024 ** power);
       return `${number.format(bytes / 1024 ** power)} ${UNITS[power]}`;
     },
-    names: (names, total) => list.format(names) + (total > names.length ? ` +${total - names.length}` : ""),
+    names: briefNames,
+    namesInSentence: (names, total) => (total > names.length ? briefNames(names, total) : enumeration.format(names)),
   };
 }

@@ -164,6 +164,8 @@ const OPTIONAL = {
   leave: "Leave",
   leaveGroup: "Leave group",
   leaveWarning: "You will no longer see this group or its messages.",
+  /** Ends the names in `joined` and `left` if their number is unknown. */
+  others: "others",
   joined: (names: string, _count: number) => `${names} joined`,
   left: (names: string, _count: number) => `${names} left`,
   deletedAccount: "Deleted account",

@@ -22,3 +22,8 @@ test("consecutive ids get distinct colours", () => {
   const hues = [1, 2, 3, 4, 5].map((n) => hueOf(`user${n}`)).sort((one, other) => one - other);
   for (const [index, hue] of hues.slice(1).entries()) expect(hue - hues[index]).toBeGreaterThan(35);
 });
+
+test("a sentence joins its last name with a conjunction, unless a count follows", () => {
+  const { namesInSentence } = formatsFor("fr");
+  expect([2, 5].map((total) => namesInSentence(["Ben", "Cem"], total))).toEqual(["Ben et Cem", "Ben, Cem +3"]);
+});

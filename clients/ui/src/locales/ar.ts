@@ -170,6 +170,7 @@ export const ar: AllTexts = {
   leave: "مغادرة",
   leaveGroup: "مغادرة المجموعة",
   leaveWarning: "لن ترى هذه المجموعة ولا رسائلها بعد الآن.",
+  others: "آخرون",
   joined: (names, _count) => `انضم إلى المجموعة: ${names}`,
   left: (names, _count) => `غادر المجموعة: ${names}`,
   deletedAccount: "حساب محذوف",

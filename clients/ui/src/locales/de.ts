@@ -163,6 +163,7 @@ export const de: AllTexts = {
   leave: "Verlassen",
   leaveGroup: "Gruppe verlassen",
   leaveWarning: "Du siehst diese Gruppe und ihre Nachrichten dann nicht mehr.",
+  others: "weitere",
   joined: (names, count) => `${names} ${count === 1 ? "ist" : "sind"} beigetreten`,
   left: (names, count) => `${names} ${count === 1 ? "hat" : "haben"} die Gruppe verlassen`,
   deletedAccount: "Gelöschtes Konto",

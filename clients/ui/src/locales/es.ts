@@ -164,6 +164,7 @@ export const es: AllTexts = {
   leave: "Salir",
   leaveGroup: "Salir del grupo",
   leaveWarning: "Ya no verás este grupo ni sus mensajes.",
+  others: "otras personas",
   joined: (names, count) => `${names} se ${count === 1 ? "unió" : "unieron"}`,
   left: (names, count) => `${names} ${count === 1 ? "salió" : "salieron"} del grupo`,
   deletedAccount: "Cuenta eliminada",

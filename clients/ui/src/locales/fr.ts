@@ -163,6 +163,7 @@ export const fr: AllTexts = {
   leave: "Quitter",
   leaveGroup: "Quitter le groupe",
   leaveWarning: "Vous ne verrez plus ce groupe ni ses messages.",
+  others: "d’autres personnes",
   joined: (names, count) => `${names} ${count === 1 ? "a" : "ont"} rejoint le groupe`,
   left: (names, count) => `${names} ${count === 1 ? "a" : "ont"} quitté le groupe`,
   deletedAccount: "Compte supprimé",
