@@ -1,20 +1,21 @@
 /** The chat's client, from mounting to signing out. */
 import { type Client, type ClientOptions, createClient } from "@roomkeeper/client";
-import { useEffect, useState } from "react";
+import { useCallback, useEffect, useState, useSyncExternalStore } from "react";
 
 import { Device } from "./device.js";
+import { Identity } from "./identity.js";
 import { useLatest } from "./latest.js";
 import type { ChatOptions } from "./types.js";
 
-const mounted = new Set<{ user: string; client: Client; device: Device }>();
+const mounted = new Set<{ user: string; client: Client; device: Device; identity: Identity }>();
 
 /** Starts at the node that answered last, so that a reload does not wait for a frozen node again. */
-function openClient(addresses: string | undefined, identity: ClientOptions, device: Device): Client {
-  if (addresses === undefined) return createClient(identity);
+function openClient(addresses: string | undefined, credentials: ClientOptions, device: Device): Client {
+  if (addresses === undefined) return createClient(credentials);
   const urls = addresses.split(",");
   const last = device.read("nodes").get(addresses);
   const isLast = (url: string) => new URL(url).href.replace(/\/$/, "") === last;
-  const client = createClient({ ...identity, url: [...urls.filter(isLast), ...urls.filter((url) => !isLast(url))] });
+  const client = createClient({ ...credentials, url: [...urls.filter(isLast), ...urls.filter((url) => !isLast(url))] });
   client.connection.subscribe(() => {
     const { status, url } = client.connection.getSnapshot();
     if (status === "online") device.write("nodes", [[addresses, url]]);
@@ -22,32 +23,87 @@ function openClient(addresses: string | undefined, identity: ClientOptions, devi
   return client;
 }
 
-/** `null` on a server, and in the first render, which therefore matches the server's. */
-export function useChatClient({ user, url, token, client: given }: ChatOptions, device: Device): Client | null {
+/** Tells `identity` whom the client connects as, until `signal` aborts. The chat's own client stays connected only as its user. */
+function watchUser(client: Client, identity: Identity, isOwnClient: boolean, signal: AbortSignal): void {
+  function onChange(): void {
+    const { status, user } = client.connection.getSnapshot();
+    if (status !== "online") return;
+    identity.connectedAs(user);
+    if (isOwnClient && identity.isOtherUser(user)) client.disconnect();
+  }
+  // The user may have signed in again in another tab.
+  function onReturn(): void {
+    if (identity.hasRefusedToken || identity.isOtherUser(client.connection.getSnapshot().user)) client.connect();
+  }
+  onChange();
+  signal.addEventListener("abort", client.connection.subscribe(onChange));
+  if (isOwnClient) addEventListener("focus", onReturn, { signal });
+}
+
+export interface ChatClient {
+  /** `null` on a server, and in the first render, which therefore matches the server's. Also while it is another user's. */
+  client: Client | null;
+  /** Set while the client is another user's. */
+  otherUser: { reconnect: () => void } | undefined;
+  /** Throws `signedOut` if the site now gives another user's tokens, although the connection may still be this user's. */
+  confirmUser: () => Promise<void>;
+}
+
+export function useChatClient({ user, url, token, client: given }: ChatOptions, device: Device): ChatClient {
   const [client, setClient] = useState<Client | null>(null);
+  const [identity] = useState(() => new Identity(user, device));
   const latestToken = useLatest(token);
+  const fetchToken = useCallback(async () => identity.admit(await latestToken.current!()), [identity, latestToken]);
   const hasToken = token !== undefined;
   const addresses = url?.toString();
   useEffect(() => {
     if (given === null) return;
     device.migrate();
-    const identity = hasToken ? { profile: user, token: () => latestToken.current!() } : { user };
-    const session = { user, device, client: given ?? openClient(addresses, identity, device) };
+    const credentials = hasToken ? { profile: user, token: fetchToken } : { user };
+    const session = { user, device, identity, client: given ?? openClient(addresses, credentials, device) };
+    const watching = new AbortController();
+    watchUser(session.client, identity, !given, watching.signal);
     mounted.add(session);
     setClient(session.client);
     return () => {
+      watching.abort();
       mounted.delete(session);
       setClient(null);
       if (!given) session.client.close().catch(console.error);
     };
-  }, [given, user, addresses, hasToken, latestToken, device]);
-  return client;
+  }, [given, user, addresses, hasToken, fetchToken, device, identity]);
+
+  const subscribe = useCallback((listener: () => void) => client?.connection.subscribe(listener) ?? (() => {}), [client]);
+  const isOtherUser = useSyncExternalStore(
+    subscribe,
+    () => identity.isOtherUser(client?.connection.getSnapshot().user),
+    () => false,
+  );
+
+  async function confirmUser(): Promise<void> {
+    if (!hasToken || given) return;
+    try {
+      await fetchToken();
+    } catch (error) {
+      if (identity.hasRefusedToken) {
+        // The client gets the same refusal, and signs out.
+        client?.disconnect();
+        client?.connect();
+      }
+      throw error;
+    }
+  }
+
+  if (client && isOtherUser) return { client: null, otherUser: { reconnect: client.connect }, confirmUser };
+  return { client, otherUser: undefined, confirmUser };
 }
 
 /** Deletes a user's messages, unsent messages, drafts and names from this device, and ends their chats. Call it at sign-out. */
 export async function wipeChat(user: string): Promise<void> {
   const sessions = [...mounted].filter((session) => session.user === user);
-  if (sessions.length === 0) sessions.push({ user, device: new Device(user), client: createClient({ user, connect: false }) });
-  for (const { device } of sessions) device.wipe();
-  for (const client of new Set(sessions.map(({ client }) => client))) await client.wipe();
+  for (const device of [new Device(user), ...sessions.map(({ device }) => device)]) device.wipe();
+  // A client wipes the data of its current user.
+  const own = sessions.filter(({ client, identity }) => !identity.isOtherUser(client.connection.getSnapshot().user));
+  const clients = own.length > 0 ? own.map(({ client }) => client) : [createClient({ user, connect: false })];
+  for (const client of new Set(clients)) await client.wipe();
 }

@@ -1,13 +1,14 @@
 /** What `ChatProvider` gives to the components. */
 import { createContext, useContext } from "react";
 
+import type { ChatClient } from "./client.js";
 import type { Device } from "./device.js";
 import type { Formats } from "./formats.js";
 import type { Directory } from "./people.js";
 import type { AllTexts } from "./texts.js";
 import type { ChatOptions, Place } from "./types.js";
 
-export interface ChatState {
+export interface ChatState extends Omit<ChatClient, "client"> {
   options: ChatOptions;
   user: string;
   hasBubbles: boolean;

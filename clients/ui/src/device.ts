@@ -15,6 +15,8 @@ interface Tables {
   people: Person;
   /** The node that answered last, by the list of addresses. */
   nodes: string;
+  /** The subject of the user's tokens, by issuer. */
+  subjects: string;
 }
 
 export interface ChosenFile {
@@ -25,7 +27,7 @@ export interface ChosenFile {
 type Changes<Name extends keyof Tables> = Iterable<readonly [string, Tables[Name] | undefined]>;
 
 /** A table keeps the rows that were written last. */
-const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, picks: 100, quotes: 100, members: 50, people: 1000, nodes: 10 };
+const ROWS_MAX: Record<keyof Tables, number> = { drafts: 100, picks: 100, quotes: 100, members: 50, people: 1000, nodes: 10, subjects: 10 };
 
 /** The chat also works if the browser denies storage, or it is full. */
 function withStorage<Result>(use: (storage: Storage) => Result): Result | undefined {

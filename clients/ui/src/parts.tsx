@@ -65,15 +65,27 @@ export function Loading() {
   return <div className="rk-empty">{!isClosed && <small className="rk-pending">{texts.loading}</small>}</div>;
 }
 
+function SignedOut({ onRetry }: { onRetry: () => void }) {
+  const { texts } = useChat();
+  return (
+    <div className="rk-empty">
+      <p role="alert">{texts.signedOut}</p>
+      <button type="button" onClick={onRetry}>
+        {texts.retry}
+      </button>
+    </div>
+  );
+}
+
 /** The outermost element of a public component. Its children can rely on a client and a browser. */
 export function Frame({ kind, className = "", style, children }: Styled & { kind: "panel" | "inline"; children: ReactNode }) {
-  const { options, texts } = useChat();
+  const { options, texts, otherUser } = useChat();
   const client = useClient();
   const frame = useRef<HTMLDivElement>(null);
   useFocusFallback(frame);
   return (
     <div ref={frame} className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={options.theme} data-rk-layout={options.layout}>
-      <Boundary texts={texts}>{client ? children : <Loading />}</Boundary>
+      <Boundary texts={texts}>{client ? children : otherUser ? <SignedOut onRetry={otherUser.reconnect} /> : <Loading />}</Boundary>
     </div>
   );
 }

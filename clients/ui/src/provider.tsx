@@ -28,7 +28,7 @@ function Session({ children, ...options }: ProviderProps) {
   const people = useLatest(options.people);
   const [device] = useState(() => new Device(user));
   const [directory] = useState(() => new Directory(device, (ids) => people.current?.(ids) ?? {}));
-  const client = useChatClient(options, device);
+  const { client, ...account } = useChatClient(options, device);
   const formats = useMemo(() => formatsFor(locale), [locale]);
   const navigation = useNavigation(options);
   const hasBubbles = options.layout === "bubbles";
@@ -36,7 +36,7 @@ function Session({ children, ...options }: ProviderProps) {
   const texts = { ...ENGLISH, ...options.texts };
   return (
     <RoomkeeperProvider client={client}>
-      <ChatContext.Provider value={{ options, user, hasBubbles, texts, formats, device, directory, ...navigation }}>
+      <ChatContext.Provider value={{ options, user, hasBubbles, texts, formats, device, directory, ...account, ...navigation }}>
         {children}
         {client && <LeaveWarning />}
         <ForgetLostRooms device={device} />

@@ -288,3 +288,82 @@ test("1,000 conversations scroll through, with few in the page", async () => {
   await page.locator('[aria-posinset="992"]').waitFor();
   expect((await orderOf(page)).length).toBeLessThan(50);
 });
+
+async function replaceCookie(page, user) {
+  await page.evaluate((user) => sessionStorage.setItem("signedIn", user), user);
+}
+
+test("a chat is signed out while the site's tokens are another user's, and keeps its own user's drafts", async () => {
+  const [own, foreign] = [await createGroup("anna", "Garden", ["cem"]), await createGroup("ben", "Poker", ["cem"])];
+  const anna = await signIn("anna", own);
+  await anna.getByRole("textbox").fill("A long draft");
+  await anna.waitForFunction(() => localStorage.getItem("roomkeeper-ui 1 members anna"));
+  await replaceCookie(anna, "ben");
+  await anna.reload();
+  await anna.getByText("You are signed out").or(line(anna, foreign)).first().waitFor();
+  expect(await orderOf(anna)).toEqual([]);
+  expect(await anna.getByRole("textbox").count()).toBe(0);
+  await inspect(anna, "other-user");
+
+  await replaceCookie(anna, "anna");
+  await anna.evaluate(() => dispatchEvent(new Event("focus")));
+  await expect.poll(() => anna.getByRole("textbox").inputValue()).toBe("A long draft");
+});
+
+test("a chat that is still connected asks the backend for nothing as another user", async () => {
+  const otto = await signIn("otto");
+  await button(otto, "New conversation").click();
+  await otto.getByRole("checkbox", { name: "Jo Kim" }).check();
+  await otto.getByLabel("Group name").fill("Secret");
+  await replaceCookie(otto, "paula");
+  await button(otto, "Create group").click();
+  await otto
+    .getByText(/You are signed out|not a member/)
+    .first()
+    .waitFor();
+  expect(await as("paula").request("GET", "/v1/rooms?granted=true")).toMatchObject({ rooms: [] });
+  await otto.locator(".rk-offline").getByText("You are signed out").waitFor();
+});
+
+test("a chat hides the application's own client while that is another user's", async () => {
+  const [own, foreign] = [await createGroup("rosa", "Garden", ["cem"]), await createGroup("sven", "Poker", ["cem"])];
+  const page = await open("rosa", own, { standalone: true });
+  const tokens = { rosa: backend.token("rosa", ["*"]), sven: backend.token("sven", ["*"]) };
+  await page.evaluate(`import("/standalone.js").then((module) => void Object.assign(globalThis, module))`);
+  await page.evaluate(
+    ({ url, tokens }) => {
+      let user = "rosa";
+      const client = createClient({ url, token: () => tokens[user] });
+      mountChat(document.querySelector("main"), { user, client });
+      globalThis.switchTo = (next) => {
+        user = next;
+        client.disconnect();
+        client.connect();
+      };
+    },
+    { url: urlOf(1), tokens },
+  );
+  await page.getByRole("textbox").fill("A long draft");
+  await page.waitForFunction(() => localStorage.getItem("roomkeeper-ui 1 members rosa"));
+  await page.evaluate(`switchTo("sven")`);
+  await page.getByText("You are signed out").or(line(page, foreign)).first().waitFor();
+  expect(await orderOf(page)).toEqual([]);
+  await page.evaluate(`switchTo("rosa")`);
+  await expect.poll(() => page.getByRole("textbox").inputValue()).toBe("A long draft");
+});
+
+test("a line counts those who joined only if it knows them all", async () => {
+  const invited = Array.from({ length: 99 }, (_, n) => `guest${n}`);
+  for (const [count, ending] of [
+    [11, "+8 joined"],
+    [99, "and others joined"],
+  ] as const) {
+    const page = await signIn("tom", await createGroup("tom", "Crowd", invited.slice(0, count)));
+    expect(
+      await page
+        .getByRole("log")
+        .getByText(/joined/)
+        .innerText(),
+    ).toContain(ending);
+  }
+});

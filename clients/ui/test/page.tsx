@@ -20,8 +20,9 @@ function renderMessage({ message, body }) {
 
 /** The options of a site whose backend has this address. */
 function optionsFor(backend: string, user: string) {
+  // `signedIn` stands for a cookie that another tab has replaced.
   const post = async (path, body?) =>
-    (await fetch(`${backend}/${path}?user=${user}`, { method: "POST", body: JSON.stringify(body) })).json();
+    (await fetch(`${backend}/${path}?user=${sessionStorage.signedIn ?? user}`, { method: "POST", body: JSON.stringify(body) })).json();
   return {
     token: () => post("token"),
     people: () => post("people", ""),
