@@ -59,7 +59,8 @@ export function useStayInSight(toolbar: RefObject<HTMLElement | null>, isBelow: 
       const track = message.getBoundingClientRect();
       const list = log.getBoundingClientRect();
       const downPx = Math.max(0, Math.min(list.top - own.top, track.bottom - own.bottom));
-      const upPx = Math.max(0, Math.min(own.bottom - list.bottom, own.top - track.top));
+      // At the lower edge, the button "Jump to latest" would cover them.
+      const upPx = own.bottom > list.bottom ? own.top - Math.max(list.top, track.top) : 0;
       actions.style.translate = `0 ${isBelow ? -upPx : downPx}px`;
     };
     slide();
