@@ -1,6 +1,6 @@
 /** Small components without state. */
 import { useClient, useConnection } from "@roomkeeper/react";
-import { type ComponentProps, forwardRef, type MouseEvent, type ReactNode, useRef } from "react";
+import { type ComponentProps, forwardRef, type MouseEvent, type ReactNode, useRef, useSyncExternalStore } from "react";
 
 import { Boundary } from "./boundary.js";
 import { useChat } from "./context.js";
@@ -77,15 +77,28 @@ function SignedOut({ onRetry }: { onRetry: () => void }) {
   );
 }
 
+const neverChanges = () => () => {};
+
+/** False on a server and during hydration, which below a `Suspense` happens after the provider's effects. */
+function useIsHydrated(): boolean {
+  return useSyncExternalStore(
+    neverChanges,
+    () => true,
+    () => false,
+  );
+}
+
 /** The outermost element of a public component. Its children can rely on a client and a browser. */
 export function Frame({ kind, className = "", style, children }: Styled & { kind: "panel" | "inline"; children: ReactNode }) {
   const { options, texts, otherUser } = useChat();
   const client = useClient();
   const frame = useRef<HTMLDivElement>(null);
+  const isHydrated = useIsHydrated();
   useFocusFallback(frame);
+  const content = client ? children : otherUser ? <SignedOut onRetry={otherUser.reconnect} /> : <Loading />;
   return (
     <div ref={frame} className={`rk rk-${kind} ${className}`} style={style} data-rk-theme={options.theme} data-rk-layout={options.layout}>
-      <Boundary texts={texts}>{client ? children : otherUser ? <SignedOut onRetry={otherUser.reconnect} /> : <Loading />}</Boundary>
+      <Boundary texts={texts}>{isHydrated ? content : <Loading />}</Boundary>
     </div>
   );
 }
