@@ -39,11 +39,14 @@ function withStorage<Result>(use: (storage: Storage) => Result): Result | undefi
   }
 }
 
-/** Writes a row of a table in memory, which is bounded as the drafts are. `undefined` deletes the row. */
-function keep<Value>(rows: Map<string, Value>, key: string, value: Value | undefined): void {
+/** Writes a row of a table in memory, which keeps the last `rowsMax` rows. `undefined` deletes the row. */
+function keep<Value>(rows: Map<string, Value>, key: string, value: Value | undefined, rowsMax = ROWS_MAX.drafts): void {
   rows.delete(key);
   if (value !== undefined) rows.set(key, value);
-  for (const oldest of [...rows.keys()].slice(0, -ROWS_MAX.drafts)) rows.delete(oldest);
+  for (const oldest of rows.keys()) {
+    if (rows.size <= rowsMax) break;
+    rows.delete(oldest);
+  }
 }
 
 export class Device {
@@ -52,6 +55,8 @@ export class Device {
   readonly #files = new Map<string, readonly ChosenFile[]>();
   /** Unfinished edits. They stay in memory too, so that the disk keeps no text of a message that is deleted meanwhile. */
   readonly #edits = new Map<string, string>();
+  /** The rows that the storage has refused, by table. They hide its older versions of them. */
+  readonly #unsaved = new Map<keyof Tables, Map<string, unknown>>();
   #isWiped = false;
 
   constructor(user: string) {
@@ -59,18 +64,25 @@ export class Device {
   }
 
   read<Name extends keyof Tables>(table: Name): Map<string, Tables[Name]> {
-    return withStorage((storage) => new Map<string, Tables[Name]>(JSON.parse(storage.getItem(this.#keyOf(table)) ?? "[]"))) ?? new Map();
+    const rows = this.#readStored(table);
+    for (const [key, value] of this.#unsaved.get(table) ?? []) keep(rows, key, value as Tables[Name], ROWS_MAX[table]);
+    return rows;
   }
 
   /** `undefined` deletes a row. */
   write<Name extends keyof Tables>(table: Name, changes: Changes<Name>): void {
     if (this.#isWiped) return;
-    const rows = this.read(table);
-    for (const [key, value] of changes) {
-      rows.delete(key);
-      if (value !== undefined) rows.set(key, value);
-    }
-    withStorage((storage) => storage.setItem(this.#keyOf(table), JSON.stringify([...rows].slice(-ROWS_MAX[table]))));
+    const changed = [...changes];
+    // Unsaved rows stay out of this, so that a full storage still accepts a deletion.
+    const rows = this.#readStored(table);
+    for (const [key, value] of changed) keep(rows, key, value, ROWS_MAX[table]);
+    const isSaved = withStorage((storage) => {
+      storage.setItem(this.#keyOf(table), JSON.stringify([...rows]));
+      return true;
+    });
+    const unsaved = this.#unsaved.get(table) ?? new Map<string, unknown>();
+    for (const [key, value] of changed) keep(unsaved, key, isSaved ? undefined : value, ROWS_MAX[table]);
+    this.#unsaved.set(table, unsaved);
   }
 
   /** Reports other tabs' changes, until the returned function is called. */
@@ -130,7 +142,12 @@ export class Device {
     this.#isWiped = true;
     this.#files.clear();
     this.#edits.clear();
+    this.#unsaved.clear();
     for (const table of Object.keys(ROWS_MAX)) withStorage((storage) => storage.removeItem(this.#keyOf(table)));
+  }
+
+  #readStored<Name extends keyof Tables>(table: Name): Map<string, Tables[Name]> {
+    return withStorage((storage) => new Map<string, Tables[Name]>(JSON.parse(storage.getItem(this.#keyOf(table)) ?? "[]"))) ?? new Map();
   }
 
   #keyOf(table: string): string {

@@ -1,5 +1,5 @@
 // @vitest-environment happy-dom
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
 import { Device } from "../src/device.js";
 
@@ -24,4 +24,28 @@ test("the released team chat's drafts are taken over for their user, and signing
   expect(Object.fromEntries(device.read("drafts"))).toEqual({ general: "Half a thought", "general 7": "Newer" });
   device.wipe();
   expect(Object.keys(localStorage)).toEqual(["team-chat draft bob general"]);
+});
+
+test("a full storage keeps the latest drafts in memory, until sign-out", () => {
+  const device = new Device("dan");
+  device.write("drafts", [["sent", "Stored"]]);
+  const storage = localStorage;
+  vi.spyOn(console, "warn").mockImplementation(() => {});
+  vi.stubGlobal("localStorage", {
+    getItem: (key: string) => storage.getItem(key),
+    removeItem: (key: string) => storage.removeItem(key),
+    setItem(key: string, value: string) {
+      if (value.length > storage.getItem(key)!.length) throw new DOMException("full", "QuotaExceededError");
+      storage.setItem(key, value);
+    },
+  });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  for (let room = 0; room <= 100; room++) device.write("drafts", [[`room${room}`, "In memory"]]);
+  expect(device.read("drafts").size).toBe(100);
+  expect(["room0", "room100"].map((room) => device.read("drafts").get(room))).toEqual([undefined, "In memory"]);
+  for (const room of ["sent", "room100"]) device.write("drafts", [[room, undefined]]);
+  expect(device.read("drafts").has("room100")).toBe(false);
+  expect(new Device("dan").read("drafts").size).toBe(0);
+  device.wipe();
+  expect(device.read("drafts").size).toBe(0);
 });
