@@ -48,6 +48,7 @@ interface LogProps {
 
 /** 0 for an unsent message. */
 const offsetOf = (item: WindowItem) => (item.kind === "gap" ? item.last : (item.offset ?? 0));
+const rowIdOf = (element: Element) => element.closest<HTMLElement>(".rk-row > [data-id]")?.dataset["id"];
 
 export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, start, onJumpToLatest }, ref) {
   const { user, texts, hasBubbles, goTo } = useChat();
@@ -61,6 +62,7 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
   const [linkedId, setLinkedId] = useState(start.around);
   const [activeId, setActiveId] = useState<string>();
   const [editedId, setEditedId] = useState<string>();
+  const [playedIds, setPlayedIds] = useState<(string | undefined)[]>([]);
   const lastSeenId = useRef<string>(undefined);
   const markedId = useRef<string>(undefined);
   const openedAs = useRef<typeof view.status>(undefined);
@@ -74,8 +76,8 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
     return index < 0 ? rows.length - 1 : index;
   };
   const active = indexOf(activeId);
-  // An unfinished edit must survive while the user copies from a distant message.
-  const mounted = rows.length === 0 ? [] : [...new Set([active, indexOf(editedId ?? activeId)])];
+  // An unfinished edit must survive while the user copies from a distant message, and a player while they read on.
+  const mounted = rows.length === 0 ? [] : [...new Set([active, ...[editedId ?? activeId, ...playedIds].map(indexOf)])];
 
   /** The id of the first unread row, if the list has it. */
   function firstUnreadId(): string | undefined {
@@ -193,10 +195,16 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
 
   function onFocus({ target }: FocusEvent): void {
     // A row's menu is outside the list.
-    const row = target.closest<HTMLElement>(".rk-row > [data-id]");
-    if (!row) return;
-    setActiveId(row.dataset["id"]);
-    if (target.matches("textarea")) setEditedId(row.dataset["id"]);
+    const id = rowIdOf(target);
+    if (id === undefined) return;
+    setActiveId(id);
+    if (target.matches("textarea")) setEditedId(id);
+  }
+
+  /** A paused player keeps its position until another one starts. */
+  function onPlay(): void {
+    const players = [...viewport.current!.querySelectorAll<HTMLMediaElement>("audio, video")];
+    setPlayedIds(players.filter(({ paused }) => !paused).map(rowIdOf));
   }
 
   const isFirstReply = (index: number) => scope.thread !== undefined && index === 0;
@@ -218,6 +226,7 @@ export const Log = forwardRef<LogHandle, LogProps>(function Log({ scope, view, s
         aria-live={isFollowing ? "polite" : "off"}
         onKeyDown={onKeyDown}
         onFocus={onFocus}
+        onPlayCapture={onPlay}
       >
         {rows.length === 0 && beginning}
         {rows.length === 0 && changesAbove(0)}
