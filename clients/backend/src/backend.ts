@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { v7 as uuid } from "uuid";
 
 import { actionsUnderBlock, readBlocks, writeBlock } from "./blocks.js";
@@ -181,7 +183,7 @@ export class Backend {
     const admin = new Nodes({ ...this.#transport, url: adminUrl, isAdmin: true, identify });
     // A wrong address must fail before anything has changed.
     await admin.call({ method: "GET", path: "/v1/upgrade" });
-    for await (const { room, actions } of this.#roomsOf(user)) {
+    for (const { room, actions } of await this.#roomsToErase(user)) {
       const meta = await this.#metaOf(room);
       if (meta["direct"] === true) await this.#describe(room, { ...meta, opener: undefined, erased: user });
       // The user stays a member, because only the rooms where the erasure removes something learn of it.
@@ -270,6 +272,19 @@ export class Backend {
 
   #roomsOf(user: string): AsyncGenerator<ListedRoom> {
     return this.#list("/v1/rooms", "rooms", { granted: "true", limit: "1000" }, { as: { user, room: "*" } });
+  }
+
+  /** An earlier `erase` has revoked the user's tokens up to the end of its second, so a refusal is worth one more attempt. */
+  async #roomsToErase(user: string, mayRetry = true): Promise<ListedRoom[]> {
+    const rooms: ListedRoom[] = [];
+    try {
+      for await (const room of this.#roomsOf(user)) rooms.push(room);
+      return rooms;
+    } catch (error) {
+      if (!mayRetry || !isRefusal(error, "unauthorized")) throw error;
+    }
+    await sleep(1000);
+    return this.#roomsToErase(user, false);
   }
 
   /** A backend without a key can neither write nor read blocks. */

@@ -117,7 +117,7 @@ class People:
         token = require_sign(self.sign)(await self.nodes.own_user(), role="admin")
         # A wrong address must fail before anything has changed.
         await Call(admin, Request("GET", ["upgrade"], token=token)).run()
-        for room, actions in (await self._rooms_of(user)).items():
+        for room, actions in (await self._rooms_to_erase(user)).items():
             meta = await self.meta_of(room)
             if meta.get("direct") is True:
                 await self._client.describe(room, meta=_without_marks(meta) | {"erased": user})
@@ -148,6 +148,16 @@ class People:
             rooms |= {room["room"]: room.get("actions", []) for room in page["rooms"]}
             if (after := page.get("next")) is None:
                 return rooms
+
+    async def _rooms_to_erase(self, user: str) -> dict[str, list[types.Action]]:
+        """An earlier `erase` has revoked the user's tokens up to the end of its second, so a refusal is worth one more attempt."""
+        try:
+            return await self._rooms_of(user)
+        except RefusedError as error:
+            if error.code != "unauthorized":
+                raise
+        await self.nodes.io.sleep(1)
+        return await self._rooms_of(user)
 
     async def _apply_block(self, room: str, user: str, actions: list[types.Action], partner: str) -> None:
         """Makes a grant follow the partner's list. It reads the list again after a change, because another call may have crossed it."""
