@@ -15,14 +15,18 @@ const INVITED_MAX = 99;
 const FIRST_GRANTS_MAX = 100;
 const TITLE_LENGTH_MAX = 200;
 const REASON_LENGTH_MAX = 2000;
+const OTHER_USER = "You are signed out, because another user has signed in.";
 
 function refuse(code: "bad_request" | "forbidden", message: string): never {
   throw new RefusedError(code === "forbidden" ? 403 : 400, { code, message });
 }
 
 export async function answerRequest(backend: Backend, nodes: Nodes, user: string, request: unknown, policy: Policy): Promise<Answer> {
+  const fields: Record<string, unknown> = Object(request);
+  // Tabs share the site's cookie, so a page can outlast its user's sign-in.
+  if ((fields["from"] ?? user) !== user) return { error: { code: "unauthorized", message: OTHER_USER } };
   try {
-    return await new UserRequest(backend, nodes, user, Object(request), policy).run();
+    return await new UserRequest(backend, nodes, user, fields, policy).run();
   } catch (error) {
     // A wrong key is no answer to the user, and belongs in the backend's log.
     if (!(error instanceof RefusedError) || error.code === "unauthorized") throw error;

@@ -141,6 +141,20 @@ test("requests are refused unless the policy, the grant and the blocks allow the
   for (const request of malformed) expect(await codeOf("ned", request, anybody)).toBe("bad_request");
 });
 
+test("a request from another user's page is refused", async () => {
+  const room = await createGroup("wes", ["xia", "yul"]);
+  expect(await backend.answer("yul", { type: "leave", room, from: "xia" })).toMatchObject({ error: { code: "unauthorized" } });
+  expect(await backend.answer("xia", { type: "leave", room, from: "xia" })).toEqual({});
+  expect(await membersOf(room)).toEqual(["wes*", "yul"]);
+});
+
+test("an erasure can be repeated at once", async () => {
+  const adminUrl = url.replace(/\d+$/, (port) => String(Number(port) + 2));
+  const room = await createGroup("zed", ["zoe"]);
+  for (let call = 0; call < 3; call++) await backend.erase("zed", { adminUrl });
+  await expect.poll(() => membersOf(room)).toEqual(["zoe*"]);
+});
+
 test("a backend that is set up wrongly throws, instead of answering the user", async () => {
   const request = { type: "block", user: "bob" };
   const wrong = new Backend({ url, user: "site", key: new SigningKey("x".repeat(32), { secret: true }) });

@@ -75,6 +75,8 @@ def test_requests_are_refused_unless_the_policy_the_grant_and_the_blocks_allow_t
         ("ned", {"type": "leave", "room": "~ann:direct"}, "bad_request"),
         ("ned", {"type": "block", "user": "\ud800"}, "bad_request"),
         ("ned", None, "bad_request"),
+        ("oda", {"type": "leave", "room": room, "from": "ned"}, "unauthorized"),
+        ("oda", {"type": "invite", "room": room, "users": ["abe"], "from": "oda"}, "forbidden"),
     ]:
         assert site.answer(user, request, may_contact=lambda *_: True)["error"]["code"] == code
 
@@ -94,7 +96,9 @@ def test_leaving_and_erasing_hand_a_group_over(node: Node, site: Client) -> None
     site.leave(group, "ray")
     assert managers_of(site, group) == ["sam"]
     host, port = node.url.rsplit(":", 1)
-    site.erase("sam", admin_urls=f"{host}:{int(port) + 2}")
+    # The first call revokes the token with which the second one lists the rooms.
+    for _ in range(2):
+        site.erase("sam", admin_urls=f"{host}:{int(port) + 2}")
     assert managers_of(site, group) == ["tia"]
     assert site.room(direct)["meta"] == {"direct": True, "erased": "sam"}
     # The erasure removes the manager, so that the group learns of it.

@@ -40,13 +40,17 @@ function watchUser(client: Client, identity: Identity, isOwnClient: boolean, sig
   if (isOwnClient) addEventListener("focus", onReturn, { signal });
 }
 
+/** Connects with a new token. `connect` alone leaves a connected client as it is. */
+export function reconnect(client: Client): void {
+  client.disconnect();
+  client.connect();
+}
+
 export interface ChatClient {
   /** `null` on a server, and in the first render, which therefore matches the server's. Also while it is another user's. */
   client: Client | null;
   /** Set while the client is another user's. */
   otherUser: { reconnect: () => void } | undefined;
-  /** Throws `signedOut` if the site now gives another user's tokens, although the connection may still be this user's. */
-  confirmUser: () => Promise<void>;
 }
 
 export function useChatClient({ user, url, token, client: given }: ChatOptions, device: Device): ChatClient {
@@ -80,22 +84,8 @@ export function useChatClient({ user, url, token, client: given }: ChatOptions, 
     () => false,
   );
 
-  async function confirmUser(): Promise<void> {
-    if (!hasToken || given) return;
-    try {
-      await fetchToken();
-    } catch (error) {
-      if (identity.hasRefusedToken) {
-        // The client gets the same refusal, and signs out.
-        client?.disconnect();
-        client?.connect();
-      }
-      throw error;
-    }
-  }
-
-  if (client && isOtherUser) return { client: null, otherUser: { reconnect: client.connect }, confirmUser };
-  return { client, otherUser: undefined, confirmUser };
+  if (client && isOtherUser) return { client: null, otherUser: { reconnect: () => reconnect(client) } };
+  return { client, otherUser: undefined };
 }
 
 /** Deletes a user's messages, unsent messages, drafts and names from this device, and ends their chats. Call it at sign-out. */

@@ -310,7 +310,7 @@ test("a chat is signed out while the site's tokens are another user's, and keeps
   await expect.poll(() => anna.getByRole("textbox").inputValue()).toBe("A long draft");
 });
 
-test("a chat that is still connected asks the backend for nothing as another user", async () => {
+test("a chat that is still connected signs out when the backend has another user", async () => {
   const otto = await signIn("otto");
   await button(otto, "New conversation").click();
   await otto.getByRole("checkbox", { name: "Jo Kim" }).check();
@@ -366,4 +366,67 @@ test("a line counts those who joined only if it knows them all", async () => {
         .innerText(),
     ).toContain(ending);
   }
+});
+
+/** Mounts a chat with the application's own client. `signedIn` stands for the site's cookie. */
+async function mountWithOwnClient(user, room) {
+  const page = await open(user, room, { standalone: true });
+  await page.evaluate(`import("/standalone.js").then((module) => void Object.assign(globalThis, module))`);
+  await page.evaluate(
+    ({ url, address, user }) => {
+      const post = async (path, body?) =>
+        (await fetch(`${address}/${path}?user=${sessionStorage.signedIn ?? user}`, { method: "POST", body: JSON.stringify(body) })).json();
+      globalThis.client = createClient({ url, token: () => post("token") });
+      mountChat(document.querySelector("main"), { user, client, askBackend: (request) => post("ask", request) });
+    },
+    { url: urlOf(1), address, user },
+  );
+  await page.getByRole("textbox").waitFor();
+  return page;
+}
+
+test("with an own client, the backend does not act as the user who has signed in since", async () => {
+  const room = await createGroup("cem", "Choir", ["tara", "udo"]);
+  const tara = await mountWithOwnClient("tara", room);
+  await replaceCookie(tara, "udo");
+  await button(tara, "Group details").click();
+  await button(tara, "Leave group").click();
+  const answered = tara.waitForResponse(/\/ask/);
+  await tara
+    .getByRole("dialog")
+    .last()
+    .getByRole("button", { name: /^Leave/ })
+    .last()
+    .click();
+  await answered;
+  expect(await as("udo").request("GET", "/v1/rooms?granted=true")).toMatchObject({ rooms: [{ room }] });
+  await tara.getByText("You are signed out").waitFor();
+});
+
+test("with an own client, Retry connects as the user who has signed in again", async () => {
+  const vera = await mountWithOwnClient("vera", await createGroup("vera", "Choir", ["cem"]));
+  await replaceCookie(vera, "udo");
+  await vera.evaluate("client.disconnect(), client.connect()");
+  await vera.getByText("You are signed out").waitFor();
+  await replaceCookie(vera, "vera");
+  await button(vera, "Retry").click();
+  await vera.getByRole("textbox").waitFor();
+});
+
+test("a recording plays on while its message is far from the screen", async () => {
+  const room = await createGroup("wim", "Band", ["cem"]);
+  const wim = await signIn("wim", room);
+  // The header of a WAV file with 8,000 one-byte samples a second, and one second of them.
+  const header = Buffer.from("UklGRmQfAABXQVZFZm10IBAAAAABAAEAQB8AAEAfAAABAAgAZGF0YUAfAAA=", "base64");
+  const buffer = Buffer.concat([header, Buffer.alloc(8000, 128)]);
+  await wim.locator("input[type=file]").setInputFiles({ name: "song.wav", mimeType: "audio/wav", buffer });
+  await say(wim, "Listen");
+  await wim.getByRole("progressbar").waitFor({ state: "detached" });
+  await wim.waitForFunction(() => document.querySelector("audio")?.readyState > 0);
+  const audio = await wim.locator("audio").elementHandle();
+  await audio.evaluate((player) => Object.assign(player, { loop: true }).play());
+  for (let number = 0; number < 40; number++) await as("cem").publish(room, { text: `Verse ${number}\n\nla\n\nla` });
+  await wim.getByRole("log").getByText("Verse 39").waitFor();
+  await wim.getByText("Verse 0").waitFor({ state: "detached" });
+  expect(await audio.evaluate((player) => player.isConnected && !player.paused)).toBe(true);
 });

@@ -21,6 +21,7 @@ INVITED_MAX = 99
 FIRST_GRANTS_MAX = 100
 TITLE_LENGTH_MAX = 200
 REASON_LENGTH_MAX = 2000
+OTHER_USER = "You are signed out, because another user has signed in."
 
 MayContact = Callable[[str, str], bool | Awaitable[bool]]
 OnReport = Callable[[types.Report], object]
@@ -43,6 +44,9 @@ class UserRequest:
         self._on_report = on_report
 
     async def answer(self) -> types.Answer:
+        # Tabs share the site's cookie, so a page can outlast its user's sign-in.
+        if self._fields.get("from") not in (None, self._user):
+            return {"error": {"code": "unauthorized", "message": OTHER_USER}}
         try:
             return await self._run()
         except RefusedError as error:

@@ -1,4 +1,5 @@
 /** What only the application's backend may do. Its SDK answers these requests with `answer`. */
+import type { Client } from "../api/client.js";
 import { type ErrorCode, RoomkeeperError } from "../types/errors.js";
 
 export type BackendRequest =
@@ -8,17 +9,22 @@ export type BackendRequest =
   | { readonly type: "leave" | "appoint"; readonly room: string }
   | { readonly type: "report"; readonly room: string; readonly message: string; readonly reason: string };
 
-/** Posts a request to the backend as JSON, and returns the JSON of its answer. */
-export type AskBackend = (request: BackendRequest) => Promise<unknown>;
+/** Posts a request to the backend as JSON, and returns the JSON of its answer. `from` is the page's user. */
+export type AskBackend = (request: BackendRequest & { readonly from: string }) => Promise<unknown>;
 
 interface Answer {
   readonly room?: string;
   readonly error?: { readonly code: ErrorCode; readonly message: string };
 }
 
-/** Resolves with the room after `open` and `create`. Rejects with a `RoomkeeperError` if the backend refuses. */
-export async function requestFrom(askBackend: AskBackend, request: BackendRequest): Promise<string | undefined> {
-  const answer = await askBackend(request);
+/**
+ * Sends a request for the client's user. Resolves with the room after `open` and `create`. Rejects with a `RoomkeeperError` if the
+ * backend refuses: with `unauthorized` if another user has signed in there, for example in another tab.
+ */
+export async function requestFrom(client: Client, askBackend: AskBackend, request: BackendRequest): Promise<string | undefined> {
+  const { user } = client.connection.getSnapshot();
+  if (user === undefined) throw new RoomkeeperError("client_offline", "the client has not connected yet, so its user is unknown", true);
+  const answer = await askBackend({ ...request, from: user });
   // A `Response` would pass for a success, whatever its status.
   if (typeof answer !== "object" || answer === null || "status" in answer) {
     throw new TypeError("askBackend: expected the parsed JSON of the backend's answer");
