@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use roomkeeper_client::protocol::{Data, ErrorCode};
-use roomkeeper_client::{Draft, Error, NewFile, NewGrant, NewRoom};
+use roomkeeper_client::{Draft, Error, NewFile, NewGrant};
 use roomkeeper_types::{FileId, MessageId, RoomName, Since};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -44,7 +44,7 @@ impl Files {
         let author = user(recorder, urls, AUTHOR, &ROOM.parse()?)?;
         let mut rng = plan.rng("files", 0);
         let (stop, stopped) = watch::channel(false);
-        author.open().create_with(NewRoom::granted()).await.context("cannot create the room of files")?;
+        super::create_granted(&author).await?;
         let first: Sent = send(&author, &mut rng).await.context("cannot send the first file")?;
         let sender = tokio::spawn(async move {
             let mut sent: Vec<Sent> = vec![first];

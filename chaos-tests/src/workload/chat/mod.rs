@@ -12,7 +12,7 @@ mod users;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
-use roomkeeper_client::protocol::From;
+use roomkeeper_client::protocol::{ErrorCode, From};
 use roomkeeper_client::{Client, ClientConfig, NewRoom, Route};
 use roomkeeper_types::{Offset, RoomName, ShardCount, ShardId, Since};
 use serde_json::json;
@@ -84,11 +84,7 @@ impl Chat {
         let (urls, stop, mut tasks) = (cluster.urls(), watch::Sender::new(false), JoinSet::new());
         for (number, room) in rooms.iter().enumerate() {
             let author = user(recorder, &urls, AUTHOR, room)?;
-            author
-                .open()
-                .create_with(NewRoom::granted())
-                .await
-                .with_context(|| format!("cannot create {room}"))?;
+            create_granted(&author).await?;
             for (name, since) in MEMBERS {
                 let (member, rng) = (user(recorder, &urls, name, room)?, plan.rng(name, number));
                 member.record(ChatEvent::Member { user: member.name.clone(), since });
@@ -205,6 +201,14 @@ fn user(recorder: &Recorder, urls: &[String], name: &str, room: &RoomName) -> Re
         ..ClientConfig::new(urls)
     })?;
     Ok(User { name: name.parse()?, room: room.clone(), client, recorder: recorder.clone() })
+}
+
+/// Creates the author's room. No other client creates it, so `already_exists` means that the SDK has repeated a slow attempt.
+async fn create_granted(author: &User) -> Result<()> {
+    match author.open().create_with(NewRoom::granted()).await {
+        Err(error) if error.code() == Some(ErrorCode::AlreadyExists) => Ok(()),
+        result => result.map(drop).with_context(|| format!("cannot create {}", author.room)),
+    }
 }
 
 /// Runs `work` until the load stops.
