@@ -459,7 +459,8 @@ fn restore_takes_the_token_keys_of_a_former_setup_whose_authority_has_changed() 
     for name in ["ca.crt", "ca.key"] {
         fs::copy(machine.path("new").join(name), machine.path("etc").join(name)).unwrap();
     }
-    machine.init("--dir restored --keys etc --restore saved");
+    let said = machine.succeeds("roomkeeper init $HOST --dir restored --keys etc --restore saved");
+    assert_eq!(said.matches("Your commands now talk to").count(), 1, "{said}");
     let text = |name: &str| fs::read_to_string(machine.path(name)).unwrap();
     assert_eq!(text("restored/token-2.key"), text("etc/token-2.key"));
     assert!(!text("restored/roomkeeper.toml").contains("main EdDSA"));

@@ -106,13 +106,13 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
         Some(former) => {
             let keys = reuse_setup(&args, &machine, former)?;
             restore_into_setup(&args, &machine, nodes).await?;
+            if let Some(profile) = adopt_restored_keys(&machine.folder)? {
+                profile::remember(&machine.folder, profile);
+            }
             keys
         }
         None => set_up_first(&args, &machine, nodes).await?,
     };
-    if args.restore.is_given() {
-        adopt_restored_keys(&machine.folder)?;
-    }
 
     let uses = args.uses.unwrap_or((nodes - 1).saturating_add(SPARE_USES));
     let line = JoinLine::new(machine.peer_address(), uses, SystemTime::now() + args.within, &keys.authority);
@@ -242,7 +242,8 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
         }
         return Err(error);
     }
-    profile::remember(&machine.folder, profile);
+    let adopted = if args.restore.is_given() { adopt_restored_keys(&machine.folder)? } else { None };
+    profile::remember(&machine.folder, adopted.unwrap_or(profile));
     Ok(keys)
 }
 

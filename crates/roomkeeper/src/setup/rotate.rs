@@ -15,6 +15,7 @@ use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, File, Folder
 use super::keys::Keys;
 use super::{profile, service};
 use crate::cli::admin::AdminArgs;
+use crate::cli::profile::Profile;
 use crate::cli::{ConnectArgs, input};
 use crate::config::{Config, KeySource, load, rewrite, set};
 use crate::token_keys::{Generation, Listing, PATH, known_ring};
@@ -160,15 +161,15 @@ pub(crate) async fn retire_key(RetireArgs { id, place }: RetireArgs) -> Result<(
     Ok(())
 }
 
-/// Gives the set-up and its profiles the token keys of the cluster that was just restored.
-pub(super) fn adopt_restored_keys(folder: &Folder) -> Result<()> {
+/// Gives the set-up the token keys of the cluster that was just restored. Returns its new profile, if the backup had such keys.
+pub(super) fn adopt_restored_keys(folder: &Folder) -> Result<Option<Profile>> {
     let config = load(Some(&folder.path(CONFIG)), [], Vec::new())?;
     let ring = known_ring(&folder.config()?)?;
-    if !ring.keys().is_empty() {
-        write_keys(folder, &config, &ring)?;
-        profile::remember(folder, profile::store(folder)?);
+    if ring.keys().is_empty() {
+        return Ok(None);
     }
-    Ok(())
+    write_keys(folder, &config, &ring)?;
+    profile::store(folder).map(Some)
 }
 
 /// Opens a set-up whose file decides the token keys.
