@@ -28,8 +28,10 @@ export const canPush = (): boolean => "PushManager" in globalThis && "serviceWor
 export async function enablePush(options: PushOptions): Promise<boolean> {
   if (!canPush() || (await Notification.requestPermission()) !== "granted") return false;
   await navigator.locks.request(LOCK, async () => {
+    // The key comes first: the backend may refuse a page whose user has been replaced, and the new user's pushes must then stay on.
+    const publicKey = await fetchKey(options);
     if ((await readOwner())?.user !== options.user) await disablePush();
-    await subscribe(options);
+    await subscribe({ ...options, publicKey });
   });
   return true;
 }
@@ -72,13 +74,18 @@ export async function listNotifications(): Promise<ShownNotification[]> {
   return shown.map((notification) => ({ ...notification.data.roomkeeper, close: () => notification.close() }));
 }
 
-async function subscribe({ user, publicKey, register, worker, page = location.href }: PushOptions): Promise<void> {
+async function fetchKey({ publicKey }: PushOptions): Promise<string> {
+  return typeof publicKey === "string" ? publicKey : publicKey();
+}
+
+async function subscribe(options: PushOptions): Promise<void> {
+  const { user, register, worker, page = location.href } = options;
   const registration = await navigator.serviceWorker.register(worker);
   const { origin, pathname, search } = new URL(page, location.href);
   await writeOwner({ user, page: origin + pathname + search, scope: registration.scope });
   await waitUntilActive(registration);
 
-  const key = typeof publicKey === "string" ? publicKey : await publicKey();
+  const key = await fetchKey(options);
   const applicationServerKey = Uint8Array.from(atob(key.replaceAll("-", "+").replaceAll("_", "/")), (byte) => byte.charCodeAt(0));
   const { pushManager } = registration;
   const former = await pushManager.getSubscription();
