@@ -1,16 +1,15 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { v7 as uuid } from "uuid";
 
 import { actionsUnderBlock, readBlocks, writeBlock } from "./blocks.js";
 import { findSubstitute } from "./bursts.js";
 import { fetchSecret, hashPair } from "./direct.js";
+import { beginErasure, erasureOf } from "./erasures.js";
 import { isRefusal } from "./errors.js";
 import { notificationsOf } from "./hooks.js";
 import { checkDelay, checkUser } from "./input.js";
 import { type Caller, Nodes, pathOfRoom } from "./nodes.js";
 import { answerRequest } from "./requests.js";
-import { appointSuccessor } from "./successors.js";
+import { appointSuccessor, type Eligibility } from "./successors.js";
 import { ALL_ACTIONS, MEMBER_ACTIONS, SigningKey } from "./tokens.js";
 import type {
   Action,
@@ -31,8 +30,6 @@ import type {
 const PARALLEL_READS_MAX = 16;
 /** The default of `roomkeeper webhook add --delay`. */
 const NOTIFY_DELAY_MS = 10_000;
-/** The default of `roomkeeper user erase`. */
-const REVOKE_FOR_MS = 365 * 86_400_000;
 
 export interface BackendOptions {
   /** Nodes or balancers, as a list or separated by commas. */
@@ -183,14 +180,15 @@ export class Backend {
     const admin = new Nodes({ ...this.#transport, url: adminUrl, isAdmin: true, identify });
     // A wrong address must fail before anything has changed.
     await admin.call({ method: "GET", path: "/v1/upgrade" });
-    for (const { room, actions } of await this.#roomsToErase(user)) {
+    const isEligible = async (member: string) => (await erasureOf(admin, member)) !== "running";
+    for (const { room, actions } of await this.#roomsToErase(user, admin)) {
       const meta = await this.#metaOf(room);
-      if (meta["direct"] === true) await this.#describe(room, { ...meta, opener: undefined, erased: user });
       // The user stays a member, because only the rooms where the erasure removes something learn of it.
-      else if (actions?.includes("manage")) await this.#handOver(room, user, () => this.grant(room, user, { actions: ["subscribe"] }));
+      const resign = () => this.grant(room, user, { actions: ["subscribe"] });
+      if (meta["direct"] === true) await this.#describe(room, { ...meta, opener: undefined, erased: user });
+      else if (actions?.includes("manage")) await this.#handOver(room, user, resign, isEligible);
     }
-    const body = { revoke_for_ms: REVOKE_FOR_MS };
-    await admin.call({ method: "POST", path: `/v1/erasures/~${encodeURIComponent(user)}`, body, isIdempotent: true });
+    await beginErasure(admin, user);
   }
 
   /** Creates a room with its description and members in one step, or throws `already_exists`. */
@@ -256,8 +254,8 @@ export class Backend {
     return this.#key;
   }
 
-  /** Runs `resign`, which the room refuses to its last manager. They get a successor first, or the room is deleted if they are alone. */
-  async #handOver(room: string, user: string, resign: () => Promise<void>): Promise<void> {
+  /** Runs `resign`, which the room refuses to its last manager. They get a successor first, or the room is deleted if there is none. */
+  async #handOver(room: string, user: string, resign: () => Promise<void>, isEligible?: Eligibility): Promise<void> {
     try {
       return await resign();
     } catch (error) {
@@ -265,26 +263,23 @@ export class Backend {
     }
     const others: Grant[] = [];
     for await (const grant of this.grants(room)) if (grant.user !== user) others.push(grant);
-    if (others.length === 0) return this.delete(room);
-    await appointSuccessor(this, room, others);
-    await resign();
+    if (await appointSuccessor(this, room, others, isEligible)) await resign();
+    else await this.delete(room);
   }
 
   #roomsOf(user: string): AsyncGenerator<ListedRoom> {
     return this.#list("/v1/rooms", "rooms", { granted: "true", limit: "1000" }, { as: { user, room: "*" } });
   }
 
-  /** An earlier `erase` has revoked the user's tokens up to the end of its second, so a refusal is worth one more attempt. */
-  async #roomsToErase(user: string, mayRetry = true): Promise<ListedRoom[]> {
+  /** An earlier `erase` may have revoked the token that lists the rooms. It did so only after it had handed them over. */
+  async #roomsToErase(user: string, admin: Nodes): Promise<ListedRoom[]> {
     const rooms: ListedRoom[] = [];
     try {
       for await (const room of this.#roomsOf(user)) rooms.push(room);
-      return rooms;
     } catch (error) {
-      if (!mayRetry || !isRefusal(error, "unauthorized")) throw error;
+      if (!isRefusal(error, "unauthorized") || (await erasureOf(admin, user)) === "none") throw error;
     }
-    await sleep(1000);
-    return this.#roomsToErase(user, false);
+    return rooms;
   }
 
   /** A backend without a key can neither write nor read blocks. */

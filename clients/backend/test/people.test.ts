@@ -1,5 +1,5 @@
 /** Blocks, groups, reports and erasure, against a real node with tokens. */
-import { beforeAll, expect, test, vi } from "vitest";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
 import { SECRET, startTokenNode } from "../../typescript/test/support/tokens.js";
 import { Backend, type Message, type Report, SigningKey, type WebhookEvent } from "../src/index.js";
@@ -148,11 +148,23 @@ test("a request from another user's page is refused", async () => {
   expect(await membersOf(room)).toEqual(["wes*", "yul"]);
 });
 
-test("an erasure can be repeated at once", async () => {
+test("an erasure can be repeated at once, even if the backend's clock is behind", async () => {
+  onTestFinished(() => void vi.useRealTimers());
+  vi.setSystemTime(Date.now() - 30_000);
   const adminUrl = url.replace(/\d+$/, (port) => String(Number(port) + 2));
   const room = await createGroup("zed", ["zoe"]);
   for (let call = 0; call < 3; call++) await backend.erase("zed", { adminUrl });
   await expect.poll(() => membersOf(room)).toEqual(["zoe*"]);
+});
+
+test("a member whose erasure is running becomes no successor", async () => {
+  const adminUrl = url.replace(/\d+$/, (port) => String(Number(port) + 2));
+  const pair = await createGroup("eli", ["fay"]);
+  const trio = await createGroup("eli", ["fay"]);
+  await backend.answer("eli", { type: "invite", room: trio, users: ["gil"] }, anybody);
+  for (const user of ["fay", "eli"]) await backend.erase(user, { adminUrl });
+  await expect(metaOf(pair)).rejects.toMatchObject({ code: "not_found" });
+  await expect.poll(() => membersOf(trio)).toEqual(["gil*"]);
 });
 
 test("a backend that is set up wrongly throws, instead of answering the user", async () => {

@@ -107,6 +107,17 @@ def test_leaving_and_erasing_hand_a_group_over(node: Node, site: Client) -> None
     assert "erasure" in [item["kind"] for item in site.history(group)["items"]]
 
 
+def test_a_member_whose_erasure_is_running_becomes_no_successor(node: Node, site: Client) -> None:
+    pair = create_group(site, "eli", ["fay"])
+    trio = create_group(site, "eli", ["fay", "gil"])
+    host, port = node.url.rsplit(":", 1)
+    for user in ["fay", "eli"]:
+        site.erase(user, admin_urls=f"{host}:{int(port) + 2}")
+    assert managers_of(site, trio) == ["gil"]
+    with pytest.raises(RefusedError, match="not_found"):
+        site.room(pair)
+
+
 def test_only_a_room_that_has_lost_its_last_manager_gets_a_successor(node: Node, site: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     group = create_group(site, "uma", ["vic"])
     site.create("team:plain", members=["vic"])

@@ -10,21 +10,25 @@ from ._blocks import Blocks, Sign, actions_under_block, call_as, require_sign
 from ._bursts import Burst
 from ._call import Call
 from ._direct import fetch_secret, hash_pair
+from ._erasures import Erasures
 from ._errors import RefusedError
 from ._nodes import Nodes
 from ._tokens import check_user
-from ._wire import Request, encode_fields, omit_none
+from ._wire import Request, omit_none
 
 if TYPE_CHECKING:
     from ._client import AsyncClient
 
 MEMBER_ACTIONS: list[types.Action] = ["publish", "subscribe", "history", "presence"]
-# The default of `roomkeeper user erase`.
-REVOKE_FOR_MS = 365 * 86_400_000
 
 
 def is_restricted(grant: types.Grant) -> bool:
     return grant.get("restricted_until", 0) > time.time() * 1000
+
+
+def seniority(grant: types.Grant) -> tuple[bool, int]:
+    """Members who may write come first, and among them those who see the most of the room's past."""
+    return "publish" not in grant["actions"] or is_restricted(grant), grant["since"]
 
 
 class People:
@@ -91,8 +95,8 @@ class People:
         check_user(user)
         await self._hand_over(room, user, partial(self._client.revoke, room, user))
 
-    async def _hand_over(self, room: str, user: str, resign: Callable[[], Awaitable[object]]) -> None:
-        """The room refuses `resign` to its last manager. They get a successor first, or the room is deleted if they are alone."""
+    async def _hand_over(self, room: str, user: str, resign: Callable[[], Awaitable[object]], erasures: Erasures | None = None) -> None:
+        """The room refuses `resign` to its last manager. They get a successor first, or the room is deleted if there is none."""
         try:
             await resign()
         except RefusedError as error:
@@ -101,32 +105,33 @@ class People:
         else:
             return
         others = [grant for grant in (await self.grants_of(room)).values() if grant["user"] != user]
-        if not others:
+        if await self.appoint_successor(room, others, erasures):
+            await resign()
+        else:
             await self._client.delete(room)
-            return
-        await self.appoint_successor(room, others)
-        await resign()
 
-    async def appoint_successor(self, room: str, candidates: Iterable[types.Grant]) -> None:
-        """Members who may write come first, and among them those who see the most of the room's past."""
-        successor = min(candidates, key=lambda grant: ("publish" not in grant["actions"] or is_restricted(grant), grant["since"]))
-        await self._client.grant(room, successor["user"], [*{*successor["actions"], "manage"}])
+    async def appoint_successor(self, room: str, candidates: Iterable[types.Grant], erasures: Erasures | None = None) -> bool:
+        """Returns false if no candidate is eligible."""
+        for candidate in sorted(candidates, key=seniority):
+            if erasures is None or await erasures.state_of(candidate["user"]) != "running":
+                await self._client.grant(room, candidate["user"], [*{*candidate["actions"], "manage"}])
+                return True
+        return False
 
     async def erase(self, user: str, admin_urls: str | Sequence[str]) -> None:
         admin = self.nodes.admin_ports(admin_urls)
         token = require_sign(self.sign)(await self.nodes.own_user(), role="admin")
         # A wrong address must fail before anything has changed.
         await Call(admin, Request("GET", ["upgrade"], token=token)).run()
-        for room, actions in (await self._rooms_to_erase(user)).items():
+        erasures = Erasures(admin, token)
+        for room, actions in (await self._rooms_to_erase(user, erasures)).items():
             meta = await self.meta_of(room)
             if meta.get("direct") is True:
                 await self._client.describe(room, meta=_without_marks(meta) | {"erased": user})
             elif "manage" in actions:
                 # The user stays a member, because only the rooms where the erasure removes something learn of it.
-                await self._hand_over(room, user, partial(self._client.grant, room, user, ["subscribe"]))
-        body = encode_fields(revoke_for_ms=REVOKE_FOR_MS)
-        request = Request("POST", ["erasures", f"~{user}"], body=body, is_idempotent=True, token=token, headers={"roomkeeper-admin": "1"})
-        await Call(admin, request).run()
+                await self._hand_over(room, user, partial(self._client.grant, room, user, ["subscribe"]), erasures)
+        await erasures.begin(user)
 
     async def meta_of(self, room: str) -> dict[str, Any]:
         return (await self._client.room(room)).get("meta", {})
@@ -149,15 +154,14 @@ class People:
             if (after := page.get("next")) is None:
                 return rooms
 
-    async def _rooms_to_erase(self, user: str) -> dict[str, list[types.Action]]:
-        """An earlier `erase` has revoked the user's tokens up to the end of its second, so a refusal is worth one more attempt."""
+    async def _rooms_to_erase(self, user: str, erasures: Erasures) -> dict[str, list[types.Action]]:
+        """An earlier `erase` may have revoked the token that lists the rooms. It did so only after it had handed them over."""
         try:
             return await self._rooms_of(user)
         except RefusedError as error:
-            if error.code != "unauthorized":
+            if error.code != "unauthorized" or await erasures.state_of(user) == "none":
                 raise
-        await self.nodes.io.sleep(1)
-        return await self._rooms_of(user)
+            return {}
 
     async def _apply_block(self, room: str, user: str, actions: list[types.Action], partner: str) -> None:
         """Makes a grant follow the partner's list. It reads the list again after a change, because another call may have crossed it."""

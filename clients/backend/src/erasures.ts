@@ -1,0 +1,23 @@
+/** The erasures of the admin API. */
+import { isRefusal } from "./errors.js";
+import type { Nodes } from "./nodes.js";
+
+/** The default of `roomkeeper user erase`. */
+const REVOKE_FOR_MS = 365 * 86_400_000;
+
+const pathOf = (user: string): string => `/v1/erasures/~${encodeURIComponent(user)}`;
+
+export async function beginErasure(admin: Nodes, user: string): Promise<void> {
+  await admin.call({ method: "POST", path: pathOf(user), body: { revoke_for_ms: REVOKE_FOR_MS }, isIdempotent: true });
+}
+
+/** The state of the user's latest erasure. */
+export async function erasureOf(admin: Nodes, user: string): Promise<"none" | "running" | "finished"> {
+  try {
+    const { finished } = await admin.call<{ finished: number | null }>({ method: "GET", path: pathOf(user) });
+    return finished === null ? "running" : "finished";
+  } catch (error) {
+    if (!isRefusal(error, "http_404")) throw error;
+    return "none";
+  }
+}
