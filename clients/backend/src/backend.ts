@@ -3,7 +3,7 @@ import { v7 as uuid } from "uuid";
 import { actionsUnderBlock, readBlocks, writeBlock } from "./blocks.js";
 import { findSubstitute } from "./bursts.js";
 import { fetchSecret, hashPair } from "./direct.js";
-import { beginErasure, erasureOf } from "./erasures.js";
+import { beginErasure, erasureOf, waitForErasure } from "./erasures.js";
 import { isRefusal } from "./errors.js";
 import { notificationsOf } from "./hooks.js";
 import { checkDelay, checkUser } from "./input.js";
@@ -171,7 +171,7 @@ export class Backend {
 
   /**
    * Hands a user's groups over, marks their direct conversations, and begins their erasure, which the cluster then completes.
-   * Disable the account first. If it fails, repeat it.
+   * Disable the account first. If it fails, repeat it. It waits up to `timeoutMs` for an earlier erasure of the user.
    * @param adminUrl the admin port of one or more nodes
    */
   async erase(user: string, { adminUrl }: { adminUrl: BackendOptions["url"] }): Promise<void> {
@@ -180,6 +180,7 @@ export class Backend {
     const admin = new Nodes({ ...this.#transport, url: adminUrl, isAdmin: true, identify });
     // A wrong address must fail before anything has changed.
     await admin.call({ method: "GET", path: "/v1/upgrade" });
+    await waitForErasure(admin, user, this.#transport.timeoutMs);
     const isEligible = async (member: string) => (await erasureOf(admin, member)) !== "running";
     for (const { room, actions } of await this.#roomsToErase(user, admin)) {
       const meta = await this.#metaOf(room);

@@ -14,7 +14,7 @@ beforeAll(async () => {
   // An erasure begins after this time.
   const node = await startTokenNode(1, { ROOMKEEPER_GATEWAY_HOLD: "1s" });
   url = node.url;
-  backend = new Backend({ url, user: "site", key });
+  backend = new Backend({ url, user: "site", key, timeoutMs: 180_000 });
   return node.stop;
 });
 
@@ -153,8 +153,19 @@ test("an erasure can be repeated at once, even if the backend's clock is behind"
   vi.setSystemTime(Date.now() - 30_000);
   const adminUrl = url.replace(/\d+$/, (port) => String(Number(port) + 2));
   const room = await createGroup("zed", ["zoe"]);
-  for (let call = 0; call < 3; call++) await backend.erase("zed", { adminUrl });
+  for (let call = 0; call < 2; call++) await backend.erase("zed", { adminUrl });
   await expect.poll(() => membersOf(room)).toEqual(["zoe*"]);
+});
+
+test("an id that signs up again during its erasure gets a second one", async () => {
+  const adminUrl = url.replace(/\d+$/, (port) => String(Number(port) + 2));
+  const headers = { Authorization: `Bearer ${key.sign("site", {}, { role: "admin" })}` };
+  const erase = async (): Promise<number> => {
+    await backend.erase("hal", { adminUrl });
+    return (await (await fetch(`${adminUrl}/v1/erasures/~hal`, { headers })).json()).began;
+  };
+  const first = await erase();
+  expect(await erase()).toBeGreaterThan(first);
 });
 
 test("a member whose erasure is running becomes no successor", async () => {

@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { Backend, UnavailableError, UnknownOutcomeError } from "../src/index.js";
+import { Backend, SigningKey, UnavailableError, UnknownOutcomeError } from "../src/index.js";
 
 const json =
   (body, status = 200) =>
@@ -53,6 +53,18 @@ test("a grant is repeated after a rate limit, but not after a lost reply", async
   const { backend, requests } = await start([FORMAT, refuse(429, "rate_limited", { retry_after_ms: 1 }), hangUp]);
   await expect(backend.grant("room", "ann")).rejects.toThrow(UnknownOutcomeError);
   expect(requests).toHaveLength(3);
+});
+
+test("`erase` changes nothing if the user's earlier erasure outlasts the deadline", async () => {
+  vi.useFakeTimers({ toFake: ["performance"] });
+  const running = json({ finished: null });
+  const late = (response) => {
+    vi.advanceTimersByTime(30_000);
+    running(response);
+  };
+  const { backend, server } = await start([FORMAT, running, late], { key: new SigningKey("x".repeat(32), { secret: true }) });
+  const erasing = backend.erase("ann", { adminUrl: `http://127.0.0.1:${server.address().port}` });
+  await expect(erasing).rejects.toMatchObject({ name: "UnavailableError", message: expect.stringContaining("earlier erasure") });
 });
 
 test("a rate limit that outlasts the deadline is a refusal", async () => {

@@ -3,17 +3,18 @@
 import time
 from collections.abc import Iterator
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from conftest import Node
-from roomkeeper import Client, RefusedError
+from fake_node import FakeNodes, error, ok
+from roomkeeper import Client, RefusedError, UnavailableError
 from roomkeeper.types import Report
 
 
 @pytest.fixture
 def site(node: Node) -> Iterator[Client]:
-    with Client(node.url, token=node.admin_token, ca=node.ca, sign=node.key.sign) as client:
+    with Client(node.url, token=node.admin_token, ca=node.ca, sign=node.key.sign, timeout=180) as client:
         yield client
 
 
@@ -96,15 +97,28 @@ def test_leaving_and_erasing_hand_a_group_over(node: Node, site: Client) -> None
     site.leave(group, "ray")
     assert managers_of(site, group) == ["sam"]
     host, port = node.url.rsplit(":", 1)
-    # The first call revokes the token with which the second one lists the rooms.
-    for _ in range(2):
-        site.erase("sam", admin_urls=f"{host}:{int(port) + 2}")
+    site.erase("sam", admin_urls=f"{host}:{int(port) + 2}")
     assert managers_of(site, group) == ["tia"]
     assert site.room(direct)["meta"] == {"direct": True, "erased": "sam"}
     # The erasure removes the manager, so that the group learns of it.
     while any(grant["user"] == "sam" for grant in site.grants(group)["grants"]):
         time.sleep(0.1)
     assert "erasure" in [item["kind"] for item in site.history(group)["items"]]
+
+
+def test_erasing_begins_anew_after_an_earlier_erasure_whose_revocation_refuses_the_listing(fake: FakeNodes) -> None:
+    states = [ok(finished=None), ok(finished=1)]
+    fake.answers = [ok(format=7), *states, error("unauthorized"), ok(finished=1), ok()]
+    with Client(fake.urls, user="site", sign=lambda *_, **__: "token") as site:
+        site.erase("ann", admin_urls=fake.urls)
+    assert (fake.received[-1].method, fake.received[-1].path) == ("POST", "/v1/erasures/~ann")
+
+
+def test_erasing_changes_nothing_if_an_earlier_erasure_outlasts_the_timeout(fake: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("roomkeeper._erasures.time", Mock(monotonic=Mock(side_effect=[0, 30])))
+    fake.answers = [ok(format=7), ok(finished=None)]
+    with Client(fake.urls, user="site", sign=lambda *_, **__: "token") as site, pytest.raises(UnavailableError, match="earlier erasure"):
+        site.erase("ann", admin_urls=fake.urls)
 
 
 def test_a_member_whose_erasure_is_running_becomes_no_successor(node: Node, site: Client) -> None:

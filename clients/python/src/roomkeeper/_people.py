@@ -124,6 +124,7 @@ class People:
         # A wrong address must fail before anything has changed.
         await Call(admin, Request("GET", ["upgrade"], token=token)).run()
         erasures = Erasures(admin, token)
+        await erasures.wait_for(user)
         for room, actions in (await self._rooms_to_erase(user, erasures)).items():
             meta = await self.meta_of(room)
             if meta.get("direct") is True:
