@@ -116,7 +116,7 @@ export default defineConfig(({ mode }) => {
       projects: [
         project("app", { include: testsIn("clients/app") }),
         project("ai", { include: testsIn("clients/ai") }),
-        project("ai7", { include: testsIn("clients/ai") }, { ai: "ai7" }),
+        project("ai6", { include: testsIn("clients/ai") }, { ai: "ai6" }),
         project("backend", { include: testsIn("clients/backend") }),
         project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
         project("react18", { include: testsIn("clients/react"), environment: "happy-dom" }, REACT_18),

@@ -2,7 +2,7 @@
 # `make dist` runs only the last stage, with its own base and `--build-context tree=…`. docs/install.md explains the use.
 ARG BASE=debian:12-slim
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN make build && tools/dist/tree.sh target/release/roomkeeper target/release/roomkeeper.cdx.json /tree

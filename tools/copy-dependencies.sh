@@ -17,12 +17,12 @@ if [ ! -d "$build" ] && [ -d "$last" ]; then
     for lock in "$last"/*/.cargo-lock; do
         [ -e "$lock" ] || continue
         profile=$(basename "$(dirname "$lock")")
-        # Leaves out a profile in which the other clone is compiling. In deps, a name without a dot is a test program.
+        # Leaves out a profile in which the other clone is compiling.
         (
             cd "$last"
             flock --nonblock --shared 8 || exit 0
-            find "$profile"/{.fingerprint,build,deps} -mindepth 1 -maxdepth 1 \
-                ! -name '*roomkeeper*' ! -name '*chaos[-_]tests*' ! -name '*comparison*' \( -type d -o -name '*.*' \) \
+            find "$profile/build" -mindepth 1 -maxdepth 1 \
+                ! -name 'roomkeeper*' ! -name chaos-tests ! -name comparison \
                 -exec cp --archive --parents --reflink=auto --target-directory="$build.part" {} +
         ) 8<"$lock"
     done

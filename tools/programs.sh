@@ -37,6 +37,10 @@ has_libclang() {
     [ -n "${LIBCLANG_PATH:-}" ] || compgen -G '/usr/lib/llvm-*/lib/libclang[-.][^c]*' >/dev/null || compgen -G '/usr/lib*/libclang.so*' >/dev/null
 }
 
+has_libatomic() {
+    compgen -G '/usr/lib/*/libatomic.so.1' >/dev/null || compgen -G '/usr/lib*/libatomic.so.1' >/dev/null
+}
+
 has_archive() {
     has g++ && [ -f "$(g++ -print-file-name="lib$1.a")" ]
 }
@@ -81,15 +85,10 @@ provide_python() {
     ln --symbolic --force "$python" "$cache/bin/python3"
 }
 
-# Whether the first Node.js in PATH suits Vite and Vitest, and has an npm.
+# Whether the first Node.js in PATH is new enough, and has an npm.
 has_node() {
     local version
-    version=$(node --version 2>/dev/null) && has npm || return 1
-    case $version in
-    v20.*) is_at_least v20.19 "$version" ;;
-    v23.*) return 1 ;;
-    *) is_at_least v22.12 "$version" ;;
-    esac
+    version=$(node --version 2>/dev/null) && has npm && is_at_least v26 "$version"
 }
 
 # Prints a folder with which PATH must begin for npm to work. An npm may refuse an older Node.js that comes before its own.
@@ -106,14 +105,14 @@ find_npm() {
 
 # Fetches Node.js and npm from npm's registry. Any npm can do that.
 provide_node() {
-    local node_version=22.23.3
-    local npm_version=10.9.11
+    local node_version=26.15.1
+    local npm_version=11.21.3
     local dir=$cache/node-$node_version-npm-$npm_version
     lock node
     if [ ! -d "$dir" ]; then
-        echo "Fetching Node.js $node_version once, into $dir, because the one in PATH does not suit the tests …" >&2
+        echo "Fetching Node.js $node_version once, into $dir, because the one in PATH is too old …" >&2
         local path
-        path=$(find_npm):$PATH || fail "No npm was found. Install Node.js 22 or newer, and try again."
+        path=$(find_npm):$PATH || fail "No npm was found. Install Node.js 26 or newer, and try again."
         rm -rf "$dir.part"
         unpack_npm_package "node-linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')@$node_version" "$dir.part/node" "$path"
         unpack_npm_package "npm@$npm_version" "$dir.part/npm" "$path"
@@ -130,7 +129,7 @@ provide_node() {
 unpack_npm_package() (
     mkdir -p "$2"
     cd "$2" || exit
-    PATH=$3 npm pack --loglevel=error "$1" >/dev/null || fail "npm could not fetch $1. Install Node.js 22 or newer, and try again."
+    PATH=$3 npm pack --loglevel=error "$1" >/dev/null || fail "npm could not fetch $1. Install Node.js 26 or newer, and try again."
     tar --extract --strip-components=1 --no-same-owner --file ./*.tgz
     rm ./*.tgz
 )

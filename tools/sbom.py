@@ -14,7 +14,7 @@ ROOT = Path(__file__).resolve().parent.parent
 LIBRARIES = {
     "librocksdb-sys": ("facebook/rocksdb", "Apache-2.0", "rocksdb/include/rocksdb/version.h"),
     "lz4-sys": ("lz4/lz4", "BSD-2-Clause", "liblz4/lib/lz4.h"),
-    "libmimalloc-sys": ("microsoft/mimalloc", "MIT", "c_src/mimalloc/v3/include/mimalloc.h"),
+    "libmimalloc-sys": ("microsoft/mimalloc", "MIT", "mimalloc/include/mimalloc.h"),
     "rquickjs-sys": ("quickjs-ng/quickjs", "MIT", "quickjs/quickjs.h"),
 }
 

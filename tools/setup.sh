@@ -55,6 +55,8 @@ need_compilers() {
 
 need_node() {
     has_node || find_npm >/dev/null || required+=(npm)
+    # The Node.js that is fetched links to it. g++ brings it too.
+    has_node || has_libatomic || required+=(libatomic1)
 }
 
 need_optional_node() {

@@ -37,10 +37,10 @@ async function search(): Promise<void> {
   const first = Number(TEST_SEED);
   const deadline = Date.now() + parseDuration(MODEL_DURATION ?? "0s");
   for (let seed = first; seed < first + SEEDS_MIN || Date.now() < deadline; seed++) {
-    await tryOut(seed, drawSequence(seed, isThorough));
+    await tryOut(seed, await drawSequence(seed, isThorough));
     if (!isThorough) continue;
-    await tryOut(seed, drawConversation(seed));
-    await tryOut(seed, drawFiles(seed));
+    await tryOut(seed, await drawConversation(seed));
+    await tryOut(seed, await drawFiles(seed));
   }
 }
 

@@ -1,6 +1,6 @@
 /** Draws a sequence from a seed, and shrinks it if it fails. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ruleOf } from "./assertions.js";
 import { CONVERSATION_OPERATIONS } from "./operations/conversations.js";
 import { FILE_OPERATIONS } from "./operations/files.js";
@@ -64,7 +64,7 @@ function drawWorld(seed: number, isThorough: boolean, starts: World["start"][]):
 }
 
 /** Each sequence omits some operations, so that the others meet more often (swarm testing). */
-function drawSteps(seed: number, available: string[], essential: string[], focuses: string[][]): Step[] {
+async function drawSteps(seed: number, available: string[], essential: string[], focuses: string[][]): Promise<Step[]> {
   const focus = focuses[seed % focuses.length]!.filter((name) => available.includes(name));
   const optional = available.filter((name) => !essential.includes(name));
   const sequences = fc.subarray(optional, { minLength: 8 }).chain((chosen) => {
@@ -75,33 +75,34 @@ function drawSteps(seed: number, available: string[], essential: string[], focus
     });
     return fc.array(fc.oneof(...steps), { minLength: STEPS, maxLength: STEPS });
   });
-  return [...fc.sample(sequences, { seed, numRuns: 1, unbiased: true })[0]!, ...LAST_STEPS];
+  const [drawn] = await fc.sample(fc.noBias(sequences), { seed, numRuns: 1 });
+  return [...drawn!, ...LAST_STEPS];
 }
 
-export function drawSequence(seed: number, isThorough: boolean): Sequence {
+export async function drawSequence(seed: number, isThorough: boolean): Promise<Sequence> {
   const general = Object.keys(OPERATIONS).filter((name) => !(name in CONVERSATION_OPERATIONS || name in FILE_OPERATIONS));
   const available = general.filter((name) => isThorough || !OPERATIONS[name]!.isCostly);
   return {
     world: { ...drawWorld(seed, isThorough, ["open", "private", "private", "open", "empty"]), isConversation: false },
-    steps: drawSteps(seed, available, ESSENTIAL, FOCUSES),
+    steps: await drawSteps(seed, available, ESSENTIAL, FOCUSES),
   };
 }
 
 /** A seed's second sequence, which also has the operations of conversations. */
-export function drawConversation(seed: number): Sequence {
+export async function drawConversation(seed: number): Promise<Sequence> {
   const available = Object.keys(OPERATIONS).filter((name) => !OPERATIONS[name]!.isCostly);
   return {
     world: { ...drawWorld(seed, true, ["open", "pair", "group", "private", "pair", "group", "empty"]), isConversation: true },
-    steps: [...drawSteps(seed, available, CONVERSATION_ESSENTIAL, CONVERSATION_FOCUSES), "awaitPushes"],
+    steps: [...(await drawSteps(seed, available, CONVERSATION_ESSENTIAL, CONVERSATION_FOCUSES)), "awaitPushes"],
   };
 }
 
 /** A seed's third sequence, which is mostly about files. */
-export function drawFiles(seed: number): Sequence {
+export async function drawFiles(seed: number): Promise<Sequence> {
   const available = Object.keys(OPERATIONS).filter((name) => !(name in CONVERSATION_OPERATIONS || OPERATIONS[name]!.isCostly));
   return {
     world: { ...drawWorld(seed, true, ["private", "open", "private", "private", "empty"]), isConversation: false },
-    steps: drawSteps(seed, available, FILE_ESSENTIAL, FILE_FOCUSES),
+    steps: await drawSteps(seed, available, FILE_ESSENTIAL, FILE_FOCUSES),
   };
 }
 
@@ -115,7 +116,7 @@ export async function shrink(failure: Outcome, options: RunOptions, durationMs: 
   const deadline = Date.now() + durationMs;
   const outcomes = new Map([[failure.executed.join(), failure]]);
   let shortest = failure;
-  const property = fc.asyncProperty(fc.subarray(failure.executed), async (steps) => {
+  const property = fc.property(fc.subarray(failure.executed), async (steps) => {
     if (Date.now() > deadline) return true;
     const outcome = outcomes.get(steps.join()) ?? (await runSequence(steps, { ...options, timeoutMs: SHRINK_TIMEOUT_MS }));
     outcomes.set(steps.join(), outcome).set(outcome.executed.join(), outcome);
@@ -123,6 +124,7 @@ export async function shrink(failure: Outcome, options: RunOptions, durationMs: 
     if (outcome.executed.length < shortest.executed.length) shortest = outcome;
     return false;
   });
-  await fc.check(property, { examples: [[failure.executed]], numRuns: 1 });
+  // The default plugin would throw the failure.
+  await fc.assert(property, { examples: [[failure.executed]], numRuns: 1, noDefaultPlugins: true });
   return shortest;
 }

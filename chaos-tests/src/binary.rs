@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// The `roomkeeper` to test: `ROOMKEEPER_BIN`, else the one that cargo put beside the test executables.
+/// The `roomkeeper` to test: `ROOMKEEPER_BIN`, else the one that cargo built with this program.
 ///
 /// # Errors
 /// There is none; the error says how to build it.
@@ -15,10 +15,10 @@ pub fn roomkeeper() -> Result<PathBuf> {
         ensure!(path.is_file(), "ROOMKEEPER_BIN names {}, which is no file", path.display());
         return Ok(path);
     }
-    // target/debug/deps/failover-1a2b or target/debug/chaos-tests → target/debug/roomkeeper
+    // target/debug/build/chaos-tests/1a2b/out/e2e-1a2b or target/debug/chaos-tests → target/debug/roomkeeper
     let this = std::env::current_exe().context("cannot find out where this program is")?;
     let beside = this.parent().context("this program is in no folder")?;
-    let folder = if beside.ends_with("deps") { beside.parent() } else { Some(beside) };
+    let folder = if beside.ends_with("out") { beside.ancestors().nth(4) } else { Some(beside) };
     let path = folder.context("this program is not in a target folder")?.join("roomkeeper");
     ensure!(
         path.is_file(),

@@ -17,7 +17,7 @@ beforeAll(async () => {
   cpSync(join(import.meta.dirname, "programs"), project, { recursive: true });
   writeFileSync(join(project, "package.json"), "{}");
   const packages = ["client", "react", "ai", "app"].map((name) => packaged(new RegExp(`^roomkeeper-${name}-`)));
-  await inProject("npm", "install", ...packages, "react@19", "react-dom@19", "vite@8", "ai@6");
+  await inProject("npm", "install", ...packages, "react@19", "react-dom@19", "vite@8", "ai@7");
   await inProject("tar", "-xf", packaged(/\.tar\.gz$/), "--strip-components=1", "--one-top-level=server");
   const port = await freePorts();
   url = `http://127.0.0.1:${port}`;

@@ -16,7 +16,7 @@ beforeAll(async () => {
   cpSync(join(repository, "examples/chat-react"), project, { recursive: true, filter: (path) => !/\/(node_modules|dist)$/.test(path) });
   const [command = "false"] = /npm install .*/.exec(readFileSync(join(repository, "clients/ui/README.md"), "utf8")) ?? [];
   await inProject("bash", "-c", `${command.replaceAll("PATH/target/dist", DIST)} ${join(DIST, artifact(/^roomkeeper-backend-/))}`);
-  await inProject("npm", "install", join(DIST, artifact(/^roomkeeper-app-/)), join(DIST, artifact(/^roomkeeper-ai-/)), "ai@6");
+  await inProject("npm", "install", join(DIST, artifact(/^roomkeeper-app-/)), join(DIST, artifact(/^roomkeeper-ai-/)), "ai@7");
 });
 
 test.each(["client", "react", "ui", "app", "ai", "backend"])("@roomkeeper/%s has its licence and every file that it exports", (name) => {

@@ -176,8 +176,7 @@ test("a node has all that there is in memory, and the types of the docs declare 
   const [onNode, inMemory] = [surface!.onNode as string[], surface!.inMemory as string[]];
   expect(inMemory.filter((name) => !onNode.includes(name))).toEqual([]);
   const isWeb = (name: string) => /^(Text|URL|crypto|console|self|atob|btoa|structuredClone|DOMException)/.test(name);
-  // Node.js 20.17 and older have no `URL.parse`.
-  expect(onNode.filter((name) => isWeb(name) && !inMemory.includes(name) && name !== "URL.parse")).toEqual([]);
+  expect(onNode.filter((name) => isWeb(name) && !inMemory.includes(name))).toEqual([]);
 
   const project = new Project("@roomkeeper/app");
   const docs = readFileSync(join(repository, "docs/apps.md"), "utf8");

@@ -17,7 +17,7 @@ const COMPLETE: Record<string, string | undefined> = {
   "g++": "",
   id: "echo 1000",
   mold: "",
-  node: "echo v22.12.0",
+  node: "echo v26.0.0",
   npm: "",
   rustc: "echo rustc 1.999.0",
   sudo: 'echo "$*" >>"$HOME/sudo.log"; exit 1',
@@ -59,8 +59,8 @@ test("the demo starts without its optional packages", () => {
 });
 
 test("an old Rust is reported before sudo asks for a password", () => {
-  const run = machine({ rustc: "echo rustc 1.75.0", "g++": undefined });
-  expect(run("tools/setup.sh", "demo")).toEqual({ status: 1, output: expect.stringContaining("Rust 1.75.0 is too old"), sudo: [] });
+  const run = machine({ rustc: "echo rustc 1.99.0", "g++": undefined });
+  expect(run("tools/setup.sh", "demo")).toEqual({ status: 1, output: expect.stringContaining("Rust 1.99.0 is too old"), sudo: [] });
 });
 
 test("a browser that does not start gives way to another Chrome", () => {

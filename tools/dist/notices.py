@@ -18,7 +18,7 @@ REGISTRY = Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo")) / "registr
 LIBRARIES = {
     "facebook/rocksdb": ("librocksdb-sys", ["rocksdb/LICENSE.Apache", "rocksdb/LICENSE.leveldb"]),
     "lz4/lz4": ("lz4-sys", ["liblz4/lib/LICENSE"]),
-    "microsoft/mimalloc": ("libmimalloc-sys", ["c_src/mimalloc/v3/LICENSE"]),
+    "microsoft/mimalloc": ("libmimalloc-sys", ["mimalloc/LICENSE"]),
     "quickjs-ng/quickjs": ("rquickjs-sys", ["quickjs/LICENSE"]),
 }
 

@@ -172,7 +172,10 @@ mod ffi {
     // include/uapi/linux/ext4.h: #define EXT4_IOC_SHUTDOWN _IOR('X', 125, __u32)
     nix::ioctl_read!(
         /// Shuts an ext4 file system down; reads its flag from the pointer, whatever the name says.
-        ext4_shutdown, b'X', 125, u32
+        ext4_shutdown,
+        b'X',
+        125,
+        u32
     );
 }
 

@@ -4,7 +4,6 @@
 //! go to the same address.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -25,7 +24,7 @@ const LIST: usize = ROOMS_PER_CLIENT + 1;
 
 /// The clients. Dropping this disconnects them.
 pub(crate) struct Crowd {
-    clients: JoinSet<Infallible>,
+    clients: JoinSet<!>,
     counts: Arc<Counts>,
 }
 
@@ -82,7 +81,7 @@ struct Client {
 }
 
 impl Client {
-    async fn run(mut self, urls: Vec<String>, mut url_index: usize) -> Infallible {
+    async fn run(mut self, urls: Vec<String>, mut url_index: usize) -> ! {
         loop {
             let Err(error) = self.stay_joined(&urls[url_index % urls.len()]).await;
             tracing::debug!(user = self.user, %error, "a client of the crowd reconnects");
@@ -92,7 +91,7 @@ impl Client {
         }
     }
 
-    async fn stay_joined(&mut self, url: &str) -> Result<Infallible> {
+    async fn stay_joined(&mut self, url: &str) -> Result<!> {
         let mut socket = Socket::open(&socket_url(url, "/v1/ws"), &[]).await?;
         socket.ok("hello", json!({ "user": self.user })).await?;
         let mut due: BTreeSet<(Instant, usize)> = (1..=LIST).map(|id| (Instant::now(), id)).collect();

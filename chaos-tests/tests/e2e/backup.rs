@@ -44,7 +44,7 @@ async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
 
 /// Pays the other purses in turn. Every fourth payment is a timer.
 async fn pay(client: &Client, purse: usize) {
-    for turn in 0.. {
+    for turn in 0..usize::MAX {
         let to = format!("purse:{}", (purse + 1 + turn % (PURSES - 1)) % PURSES);
         let after = if turn % 4 == 0 { 300 } else { 0 };
         let payment = event(&json!({"type": "pay", "to": to, "amount": 1 + turn % 7, "after": after}));

@@ -55,7 +55,7 @@ class PlainChat extends AbstractChat<UIMessage> {
   }
 }
 
-/** The tests also run with `ai` 7, while the installed `@ai-sdk/react` always extends `ai` 6. */
+/** The tests also run with `ai` 6, while the installed `@ai-sdk/react` always extends `ai` 7. */
 export const Chat: typeof PlainChat = ReactChat.prototype instanceof AbstractChat ? ReactChat : PlainChat;
 
 /** One request to the model. */

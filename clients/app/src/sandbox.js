@@ -24,7 +24,7 @@ const hooks = "bun" in process.versions || "deno" in process.versions ? undefine
 
 /** Defines or deletes properties. Returns the changes that undo this. @type {(changes: Change[]) => Change[]} */
 function apply(changes) {
-  // Before any change: since Node.js 22, reading a descriptor loads a lazy global, whose code needs the others.
+  // Before any change: in Node.js, reading a descriptor loads a lazy global, whose code needs the others.
   const before = changes.map(([object, name]) => /** @type {Change} */ ([object, name, Object.getOwnPropertyDescriptor(object, name)]));
   for (const [object, name, property] of changes) {
     if (property) Reflect.defineProperty(object, name, property);

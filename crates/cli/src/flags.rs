@@ -1,6 +1,5 @@
 //! The connection flags, and how they combine with the [profile](super::profile).
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
@@ -50,7 +49,7 @@ struct Authority {
 }
 
 /// One URL of a list, which may have quotes around all of it.
-fn url(text: &str) -> Result<String, Infallible> {
+fn url(text: &str) -> Result<String, !> {
     Ok(input::bare(text).trim_matches(['"', '\'']).to_owned())
 }
 

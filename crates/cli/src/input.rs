@@ -1,6 +1,5 @@
 //! Paths, values and standard input as people really give them. `roomkeeper_text` decodes the text.
 
-use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -62,7 +61,7 @@ pub fn value<T: std::str::FromStr>(text: &str) -> Result<T, T::Err> {
 }
 
 /// Parses a token, which may have been copied with `Bearer` or across wrapped lines. It never fails, because clap would print the token.
-pub fn token(text: &str) -> Result<Token, Infallible> {
+pub fn token(text: &str) -> Result<Token, !> {
     let text = bare(text);
     let text = text.strip_prefix("Bearer ").unwrap_or(text);
     Ok(text.replace(|c: char| c.is_whitespace() || c.is_control(), "").into())

@@ -36,7 +36,7 @@ impl Table {
 /// A table without lines. Columns whose head begins with `>` are aligned to the right.
 pub fn table<const N: usize>(heads: [&str; N]) -> Table {
     let mut table = comfy_table::Table::new();
-    table.load_preset(presets::NOTHING);
+    table.load_style(presets::NOTHING);
     table.set_header(heads.map(|head| head.trim_start_matches('>')));
     for (head, column) in heads.iter().zip(table.column_iter_mut()) {
         column.set_padding((0, 2));

@@ -4,7 +4,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -145,7 +144,7 @@ impl Discovery {
         }
     }
 
-    async fn follow(&self) -> Result<Infallible, Error> {
+    async fn follow(&self) -> Result<!, Error> {
         let mut joining = pin!(self.client.notices(&self.user));
         // The shard of the notices may have no owner, which must not hide the other rooms.
         let mut notices = tokio::select! {
@@ -211,7 +210,7 @@ struct Watches {
 }
 
 impl Watches {
-    async fn run(mut self, mut findings: mpsc::Receiver<Finding>) -> Result<Infallible, Error> {
+    async fn run(mut self, mut findings: mpsc::Receiver<Finding>) -> Result<!, Error> {
         loop {
             tokio::select! {
                 finding = findings.recv() => self.found(finding.ok_or(Error::Stopped)?)?,

@@ -123,7 +123,7 @@ struct StoredConfigs {
 fn versioned(what: &str, value: &impl Serialize) -> io::Result<Bytes> {
     let mut out = Vec::with_capacity(64);
     out.push(VERSION);
-    let out = postcard::to_extend(value, out).map_err(|error| unreadable(what, error))?;
+    postcard::to_extend(value, &mut out).map_err(|error| unreadable(what, error))?;
     Ok(out.into())
 }
 

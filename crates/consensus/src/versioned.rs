@@ -29,9 +29,10 @@ pub enum DecodeError {
 
 /// The version byte and the value.
 pub fn encode<T: Serialize>(version: u8, value: &T) -> Bytes {
+    let mut bytes = vec![version];
     // Into growing memory, of types that all have a length: nothing here can fail.
     #[expect(clippy::expect_used, reason = "see above")]
-    let bytes = postcard::to_extend(value, vec![version]).expect("values of ours have a postcard form");
+    postcard::to_extend(value, &mut bytes).expect("values of ours have a postcard form");
     bytes.into()
 }
 

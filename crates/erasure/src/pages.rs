@@ -104,7 +104,9 @@ impl BackupHandler for Pages {
 }
 
 fn encode(kind: u8, message: &impl Serialize) -> Result<Bytes, String> {
-    postcard::to_extend(message, vec![kind]).map(Bytes::from).map_err(|error| error.to_string())
+    let mut bytes = vec![kind];
+    postcard::to_extend(message, &mut bytes).map_err(|error| error.to_string())?;
+    Ok(bytes.into())
 }
 
 /// Skips the kind, which the caller has checked.

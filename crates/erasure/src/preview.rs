@@ -268,7 +268,7 @@ mod tests {
         while let Some(from) = next {
             let mut counter = Counter::resume(users.clone(), &from).unwrap();
             let end = walk::page(&rows, from.at, PAGE_BYTES, &mut counter).unwrap();
-            let sent = postcard::to_extend(&counter.into_page(end).unwrap(), Vec::new()).unwrap();
+            let sent = postcard::to_vec(&counter.into_page(end).unwrap()).unwrap();
             let page: Page = postcard::from_bytes(&sent).unwrap();
             add_each(&mut totals, &page.previews);
             next = page.next;

@@ -1,6 +1,5 @@
 //! The receiving end of another node's [link](roomkeeper_relay::link).
 
-use std::convert::Infallible;
 use std::future::ready;
 use std::io;
 use std::sync::Arc;
@@ -202,6 +201,6 @@ fn respond_with(edge: &Edge, chunks: impl Stream<Item = Bytes> + Send + 'static)
     let sent = edge.metrics.bytes_sent.clone();
     Response::new(Body::from_stream(chunks.map(move |chunk| {
         sent.inc_by(chunk.len() as u64);
-        Ok::<_, Infallible>(chunk)
+        Ok::<_, !>(chunk)
     })))
 }

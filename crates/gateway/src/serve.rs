@@ -1,6 +1,5 @@
 //! Accepting connections.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -226,7 +225,7 @@ impl Gateway {
 /// Starts the gateway's background work, which ends when the set is dropped. Each job has its own task, so that none delays fan-out.
 fn spawn_background(edge: &Arc<Edge>, services: Option<Arc<dyn Services>>) -> JoinSet<()> {
     let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 3] = [
-        |edge| Box::pin(async move { match edge.executor.load().await {} }),
+        |edge| Box::pin(async move { edge.executor.load().await }),
         |edge| Box::pin(Arrivals::run(edge.rooms.clone(), edge.executor.clone())),
         |edge| Box::pin(async move { edge.clients.rebalance_clients().await }),
     ];
@@ -333,7 +332,7 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
             if (is_unproven || is_draining) && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
                 answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
-            Ok::<_, Infallible>(answer)
+            Ok::<_, !>(answer)
         }
     });
     let timer = HeadTimer::new(

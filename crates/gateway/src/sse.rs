@@ -1,6 +1,5 @@
 //! The format of server-sent events.
 
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -55,7 +54,7 @@ pub(crate) fn whole(events: impl Into<Bytes>) -> Response {
 
 /// A response whose events are still to come.
 pub(crate) fn streamed(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Response {
-    response(Body::from_stream(chunks.map(Ok::<_, Infallible>)))
+    response(Body::from_stream(chunks.map(Ok::<_, !>)))
 }
 
 fn response(body: Body) -> Response {

@@ -1,7 +1,6 @@
 //! Sweeps of a store in memory.
 
 use std::collections::HashSet;
-use std::convert::Infallible;
 use std::future::ready;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -35,7 +34,7 @@ async fn names(store: &FileStore) -> Vec<String> {
 async fn sweep(store: &FileStore, keep_removed: Duration, named: &[&str]) -> Swept {
     let store = store.clone();
     let named: HashSet<String> = named.iter().map(|folder| (*folder).to_owned()).collect();
-    let find_named = move |_: Vec<String>| ready(Ok::<_, Infallible>(named.clone()));
+    let find_named = move |_: Vec<String>| ready(Ok::<_, !>(named.clone()));
     tokio::spawn(async move { store.sweep("c/1", keep_removed, None, find_named).await })
         .await
         .unwrap()
@@ -91,7 +90,7 @@ async fn marker_must_be_old_by_both_clocks() {
     let now = SystemTime::now();
     for (local_time, keep_removed) in [(now + DAY * 365, DAY), (now - DAY, Duration::ZERO)] {
         let sweep = Sweep::new(&store, "c/1", keep_removed, local_time).unwrap();
-        let swept = sweep.run(|_| ready(Ok::<_, Infallible>(HashSet::new()))).await.unwrap();
+        let swept = sweep.run(|_| ready(Ok::<_, !>(HashSet::new()))).await.unwrap();
         assert_eq!(swept, Swept { waiting: 1, ..Swept::default() });
     }
 }
@@ -99,7 +98,7 @@ async fn marker_must_be_old_by_both_clocks() {
 #[tokio::test]
 async fn inherited_marker_counts_from_the_adoption() {
     let store = store_with(&["c/1/a/1", "c/1/a/removed"]).await;
-    let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+    let find_named = |_: Vec<String>| ready(Ok::<_, !>(HashSet::new()));
     // The store's clock cannot be advanced, so an adoption after the marker lies in the future.
     let swept = store.sweep("c/1", Duration::ZERO, Some(SystemTime::now() + DAY), find_named).await.unwrap();
     assert_eq!(swept, Swept { waiting: 1, ..Swept::default() });
@@ -109,7 +108,7 @@ async fn inherited_marker_counts_from_the_adoption() {
 async fn piece_from_after_the_adoption_stops_the_sweep() {
     let objects = ["c/1/a/1", "c/1/a/removed"];
     let store = store_with(&objects).await;
-    let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+    let find_named = |_: Vec<String>| ready(Ok::<_, !>(HashSet::new()));
     let result = store.sweep("c/1", Duration::ZERO, Some(UNIX_EPOCH), find_named).await;
     assert_eq!(result, Err(Error::StillWritten("memory/c/1/a/1".to_owned())));
     assert_eq!(names(&store).await, objects);
@@ -118,7 +117,7 @@ async fn piece_from_after_the_adoption_stops_the_sweep() {
 #[tokio::test]
 async fn probe_is_renewed_after_a_sweep_by_its_cluster_but_not_by_an_adopter() {
     let store = FileStore::in_memory();
-    let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+    let find_named = |_: Vec<String>| ready(Ok::<_, !>(HashSet::new()));
     let time = store.probe("c").await.unwrap();
     let unanswered = list(&store).await;
     store.sweep("c/0", DAY, Some(UNIX_EPOCH), find_named).await.unwrap();
@@ -142,7 +141,7 @@ async fn batches_are_bounded_and_split_no_folder() {
     let mut batches = Vec::new();
     let find_named = |folders: Vec<String>| {
         batches.push(folders.len());
-        ready(Ok::<_, Infallible>(HashSet::new()))
+        ready(Ok::<_, !>(HashSet::new()))
     };
     let mut sweep = Sweep::new(&store, "c/1", Duration::ZERO, SystemTime::now()).unwrap();
     sweep.batch_folders_max = 3;

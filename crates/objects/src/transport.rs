@@ -1,6 +1,5 @@
 //! Sends the requests that `object_store` has signed. A request may take any time while its bytes move.
 
-use std::convert::Infallible;
 use std::error::Error as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -92,7 +91,7 @@ impl Transport {
 fn in_steps(bytes: Bytes, progress: Arc<Notify>) -> Body {
     let steps = (0..bytes.len()).step_by(STEP_BYTES).map(move |start| {
         progress.notify_one();
-        Ok::<Bytes, Infallible>(bytes.slice(start..bytes.len().min(start + STEP_BYTES)))
+        Ok::<Bytes, !>(bytes.slice(start..bytes.len().min(start + STEP_BYTES)))
     });
     Body::wrap_stream(stream::iter(steps))
 }
@@ -185,7 +184,7 @@ mod tests {
         let read = |pause_s: u64| {
             let chunks = stream::iter(0..100).then(move |_| async move {
                 tokio::time::sleep(Duration::from_secs(pause_s)).await;
-                Ok::<_, Infallible>("x")
+                Ok::<_, !>("x")
             });
             let response = HttpResponse::new(Bytes::new().into()).map(|_| Body::wrap_stream(chunks));
             read_body(response.into(), Duration::from_secs(15))

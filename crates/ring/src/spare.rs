@@ -43,10 +43,10 @@ impl Plan {
                     }
                 }
                 let (cost, Some(from)) = ways.to_shard[shard] else { continue };
-                for to in 0..self.zones.len() {
+                for (to, way) in ways.to_member.iter_mut().enumerate() {
                     let cost = cost + made(to);
-                    if cost < ways.to_member[to].0 && self.fits(shard, to, Some(from)) {
-                        ways.to_member[to] = (cost, Some(shard));
+                    if cost < way.0 && self.fits(shard, to, Some(from)) {
+                        *way = (cost, Some(shard));
                         relaxed = true;
                     }
                 }

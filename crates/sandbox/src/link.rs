@@ -61,8 +61,7 @@ impl Link {
     fn put(&mut self, message: &FromWorker) -> io::Result<()> {
         let start = self.unsent.len();
         self.unsent.extend([0; 4]);
-        self.unsent =
-            postcard::to_extend(message, std::mem::take(&mut self.unsent)).map_err(io::Error::other)?;
+        postcard::to_extend(message, &mut self.unsent).map_err(io::Error::other)?;
         let len = u32::try_from(self.unsent.len() - start - 4).map_err(io::Error::other)?;
         self.unsent[start..start + 4].copy_from_slice(&len.to_be_bytes());
         Ok(())
@@ -93,7 +92,7 @@ impl Link {
 
 /// A message without its length.
 pub(crate) fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
-    postcard::to_stdvec(message).map_err(io::Error::other)
+    postcard::to_vec(message).map_err(io::Error::other)
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(frame: &[u8]) -> io::Result<T> {

@@ -227,7 +227,6 @@ pub(crate) fn successor(key: &[u8]) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use super::*;
 
@@ -235,7 +234,7 @@ mod tests {
     struct Node(BTreeMap<Bytes, Bytes>, usize);
 
     impl Node {
-        fn ask(&mut self, range: Range) -> Result<Page, Infallible> {
+        fn ask(&mut self, range: Range) -> Result<Page, !> {
             self.1 += 1;
             let rows = self
                 .0

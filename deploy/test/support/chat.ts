@@ -13,7 +13,7 @@ export class Chat {
 
   /** Trusts the authority in the file `ca`. */
   constructor(network: Network, urls: string[], ca: string, token: string) {
-    const node = [process.execPath, "--experimental-websocket", join(import.meta.dirname, "../programs/chat.mjs")];
+    const node = [process.execPath, join(import.meta.dirname, "../programs/chat.mjs")];
     this.#program = new Program(`exec ${quote([...network.enter, "env", `NODE_EXTRA_CA_CERTS=${ca}`, ...node, token, ROOM, ...urls])}`);
     onTestFinished(() => this.#program.stop());
   }

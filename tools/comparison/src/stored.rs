@@ -1,6 +1,5 @@
 //! Stored messages: their size on disk, a cluster full of chat, and the latency of a chat beside other work.
 
-use std::convert::Infallible;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -95,10 +94,7 @@ impl<'a> Run<'a, Roomkeeper> {
     /// Measures the p99 of a chat's acks, alone, during `work` and alone again, each for the duration.
     ///
     /// The lower quiet value counts. A stall of the machine in a single one would hide the effect of the work.
-    pub(crate) async fn chat_during(
-        &self,
-        work: impl Future<Output = Result<Infallible>>,
-    ) -> Result<Figures> {
+    pub(crate) async fn chat_during(&self, work: impl Future<Output = Result<!>>) -> Result<Figures> {
         let epochs_before = self.cluster.sum_epochs().await?;
         let before = self.chat_p99("before", std::future::pending()).await?;
         let busy = self.chat_p99("busy", work).await?;
@@ -112,14 +108,14 @@ impl<'a> Run<'a, Roomkeeper> {
         ]))
     }
 
-    async fn chat_p99(&self, group: &str, work: impl Future<Output = Result<Infallible>>) -> Result<f64> {
+    async fn chat_p99(&self, group: &str, work: impl Future<Output = Result<!>>) -> Result<f64> {
         let mut running = self.begin(group, PROBE).await?;
         // The first messages create the rooms.
         running.watch(2 * WARM_UP).await?;
         running.take_latencies();
         tokio::select! {
             watched = running.watch(self.settings.duration) => watched?,
-            ended = work => match ended? {},
+            ended = work => ended?,
         }
         let figures = self.finish(running, group, Figures::new()).await?;
         figures.get(&Figure::P99Millis).copied().context("the chat got no ack")

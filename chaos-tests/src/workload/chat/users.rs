@@ -146,7 +146,7 @@ impl User {
 
     /// Publishes one message each to new rooms.
     pub(super) async fn fill_quiet_rooms(self, backlog: Backlog) {
-        for number in 0_u64.. {
+        for number in 0..u64::MAX {
             let room = format!("chat:quiet-{number}").parse().expect("a valid room name");
             let user = Self { room, ..self.clone() };
             if let Some(ok) = user.store(&user.open(), &backlog, MessageId::generate(), Draft::message).await

@@ -37,7 +37,7 @@ export interface ClientOptions {
   readonly keepExpired?: boolean;
   /** Whether to connect immediately. Default: true. */
   readonly connect?: boolean;
-  /** Default: the global `WebSocket`. Node.js 20 has none, and uses the other transports unless it gets the one of the package `ws`. */
+  /** Default: the global `WebSocket`. Where there is none, the client uses the other transports. */
   readonly WebSocket?: WebSocketConstructor;
   /** The transports that the client may use. It takes the best that works. Default: all, or only `websocket` if `WebSocket` is set. */
   readonly transports?: readonly Transport[];

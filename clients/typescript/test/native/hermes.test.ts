@@ -342,14 +342,14 @@ test("the example's hooks show the inbox, a conversation and a photo, also after
     await phone.program.open({ url: url(1), user: room, connect });
     await phone.program.showExample();
     await expect.poll(() => phone.program.reportSafeArea()).toBeUndefined();
-    await expect.poll(phone.program.texts).toContain(room);
+    await expect.poll(() => phone.program.texts()).toContain(room);
     return phone.program;
   };
   const phone = boot();
   const first = await start(phone, true);
-  await expect.poll(first.texts).toEqual(["Inbox", room, "other: Hello", "1", "Create"]);
+  await expect.poll(() => first.texts()).toEqual(["Inbox", room, "other: Hello", "1", "Create"]);
   await first.press(room);
-  await expect.poll(first.texts).toContain("Hello");
+  await expect.poll(() => first.texts()).toContain("Hello");
   await first.type("Hi 👋");
   await first.press("Send");
   await expect.poll(() => asOther(room, "messages?from=1")).toContain("Hi 👋");

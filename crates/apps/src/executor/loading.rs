@@ -1,7 +1,6 @@
 //! Gives the worker the apps that are deployed.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use roomkeeper_sabotage::{self as sabotage, Bug};
@@ -17,7 +16,7 @@ const ATTEMPTS: u32 = 10;
 impl Executor {
     /// Loads each version that is deployed, for as long as the node runs. Rooms switch to it between two events. If a version does not
     /// load, the previous one stays.
-    pub async fn load(&self) -> Infallible {
+    pub async fn load(&self) -> ! {
         let mut deployed = self.deployed.clone();
         // The last version of each app, and the attempts that are left for it: none once it is loaded.
         let mut seen: BTreeMap<AppName, (AppVersion, u32)> = BTreeMap::new();
@@ -77,7 +76,7 @@ impl Executor {
                 () = tokio::time::sleep(RETRY), if !is_done => {}
                 changed = deployed.changed() => if changed.is_err() {
                     // The cluster has stopped.
-                    return std::future::pending().await;
+                    std::future::pending::<!>().await;
                 },
             }
         }

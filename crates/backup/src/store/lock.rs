@@ -4,7 +4,6 @@
 //! measured by the storage's clock alone. A holder that has not renewed its lock counts it as lapsed well before others may ignore it.
 //! A prune then stops. A backup takes the lock again, and checks that its files are still there.
 
-use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -118,7 +117,7 @@ impl<'r> Lock<'r> {
     }
 
     /// Fails when the term is over.
-    pub(crate) async fn lapse(&self, term: u32) -> Result<Infallible, Error> {
+    pub(crate) async fn lapse(&self, term: u32) -> Result<!, Error> {
         loop {
             self.check_term(term)?;
             sleep(CHECK_EVERY).await;

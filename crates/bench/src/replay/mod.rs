@@ -113,7 +113,7 @@ impl Replay {
             .collect::<Vec<_>>();
         let played = tokio::select! {
             played = playing => played,
-            never = progress.draw(&client) => match never {},
+            never = progress.draw(&client) => never,
         };
         let time = start.elapsed();
         progress.finish();

@@ -186,7 +186,7 @@ impl Progress {
     }
 
     /// Redraws the bar until it is dropped.
-    pub(super) async fn draw(&self, client: &Client) -> std::convert::Infallible {
+    pub(super) async fn draw(&self, client: &Client) -> ! {
         let mut tick = interval(REFRESH);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut last, mut last_at) = (0, self.started);

@@ -3,7 +3,6 @@
 mod recency;
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -86,7 +85,7 @@ impl<F: ShardFollower> Followers<F> {
 
     async fn run(self: Arc<Self>, shard: ShardId, follower: Arc<F>) {
         tokio::select! {
-            never = self.follow(shard, &follower) => match never {},
+            never = self.follow(shard, &follower) => never,
             () = self.remove_when_unused(shard) => {}
             () = self.rooms.stop().cancelled() => drop(self.shards.lock().remove(&shard)),
         }
@@ -105,7 +104,7 @@ impl<F: ShardFollower> Followers<F> {
     }
 
     /// Opens a stream to each owner in turn.
-    async fn follow(&self, shard: ShardId, follower: &Arc<F>) -> Infallible {
+    async fn follow(&self, shard: ShardId, follower: &Arc<F>) -> ! {
         let mut stale = None;
         let mut unserved_since = Instant::now();
         loop {

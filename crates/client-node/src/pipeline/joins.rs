@@ -88,6 +88,7 @@ impl Pipeline {
         joining.map(|begun| self.note_join(begun, join, taken)).err()
     }
 
+    #[expect(clippy::result_large_err, reason = "the error gives the responder back")]
     async fn join_mirror(
         &mut self,
         shard: ShardId,

@@ -71,7 +71,7 @@ fn time(view: &TimelineView) -> Option<Timestamp> {
 async fn what_was_saved_survives_sigkill() {
     if let Some(folder) = std::env::var_os(FOLDER) {
         let outbox = offline(folder.as_ref()).await;
-        for n in 0_u32.. {
+        for n in 0..u32::MAX {
             let text = format!("{n} {}", "x".repeat(n as usize % 5_000));
             outbox.send(&room(), Data::json_string(&text)).unwrap().saved().await.unwrap();
             println!("\nsaved {n}");

@@ -97,11 +97,11 @@ async fn converse(inner: &Inner, stream: Stream<TcpStream>, hello: Hello) -> io:
             }
         }
     };
-    let ended: io::Result<std::convert::Infallible> = tokio::select! {
+    let ended: io::Result<!> = tokio::select! {
         ended = ping => ended,
         ended = listen => ended,
     };
-    ended.map(|never| match never {})
+    ended?
 }
 
 #[cfg(test)]

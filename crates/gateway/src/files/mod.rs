@@ -8,7 +8,6 @@ pub(crate) mod download;
 mod range;
 pub(crate) mod tus;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -88,7 +87,7 @@ pub(crate) async fn relayed_step(
     }
     let step = body(&edge, edge.rooms.limits(true).max_frame, unread).await?;
     match edge.rooms.serve_file_step(&room, &identity, &step).await {
-        Ok(parts) => Ok(Response::new(Body::from_stream(stream::iter(parts.map(Ok::<_, Infallible>))))),
+        Ok(parts) => Ok(Response::new(Body::from_stream(stream::iter(parts.map(Ok::<_, !>))))),
         Err(CallError::Failed(failure)) => Err(failure.error.into()),
         Err(CallError::Misdirected(route)) => Err(misdirected(edge.rooms.host().as_ref(), &route).into()),
     }

@@ -1,6 +1,5 @@
 //! Accepting connections, at any port.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
@@ -152,7 +151,7 @@ impl Acceptor {
             tokio::time::sleep_until(self.not_before).await;
             let accepted = tokio::select! {
                 accepted = self.listener.accept() => accepted,
-                never = close_late_peers(&self.connections, self.port) => match never {},
+                never = close_late_peers(&self.connections, self.port) => never,
             };
             let accepted = accepted.and_then(|(tcp, from)| prepare(&tcp, self.port).map(|()| (tcp, from)));
             match accepted {
@@ -190,9 +189,9 @@ impl Connection {
 }
 
 /// At other ports, the server closes pending connections that stay silent.
-async fn close_late_peers(connections: &Connections, port: Port) -> Infallible {
+async fn close_late_peers(connections: &Connections, port: Port) -> ! {
     if port != Port::Peer {
-        return std::future::pending().await;
+        std::future::pending::<!>().await;
     }
     loop {
         tokio::time::sleep(connections.evict_older_than(port, PEER_PROOF)).await;

@@ -1,7 +1,6 @@
 //! Serves the nodes that follow the summaries of an owned shard. One task does so for each ownership.
 
 use std::collections::{BTreeMap, HashMap};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -155,10 +154,7 @@ impl Task {
         }
     }
 
-    async fn serve(
-        &mut self,
-        mut arrivals: mpsc::UnboundedReceiver<Arrival>,
-    ) -> Result<Infallible, RowsError> {
+    async fn serve(&mut self, mut arrivals: mpsc::UnboundedReceiver<Arrival>) -> Result<!, RowsError> {
         let reporter = self.reporter.clone();
         loop {
             let due = reporter.rooms.lock().due();

@@ -2,7 +2,6 @@
 //!
 //! `h2` writes and flushes each frame of 256 bytes or more by itself. A write costs a system call and a packet, and wakes the other node.
 
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
@@ -51,7 +50,7 @@ impl<T: AsyncWrite + Unpin> Flusher<T> {
         }
     }
 
-    async fn keep_flushing(&self) -> io::Result<Infallible> {
+    async fn keep_flushing(&self) -> io::Result<!> {
         loop {
             // No waker is needed: only the connection writes, and this is polled after it.
             poll_fn(|_| if self.0.lock().needs_flush { Poll::Ready(()) } else { Poll::Pending }).await;

@@ -1,7 +1,6 @@
 //! Opens links, and replaces those that have ended.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
@@ -148,7 +147,7 @@ impl Links {
             let ended = tokio::select! {
                 biased;
                 ended = flusher.run(running) => ended.flatten().err().map(|error| error.to_string()),
-                never = keep_pinging(pings, &traffic, &window, answered) => match never {},
+                never = keep_pinging(pings, &traffic, &window, answered) => never,
                 () = silence(progress, |silent| is_lost(&directory, node, silent)) => {
                     Some("the node gives no sign of life".to_owned())
                 }
@@ -187,7 +186,7 @@ async fn keep_pinging(
     traffic: &Traffic,
     window: &Mutex<Window>,
     answered: watch::Sender<Instant>,
-) -> Infallible {
+) -> ! {
     loop {
         let sent = Instant::now();
         let received = traffic.read();

@@ -13,7 +13,6 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{
     Access, AppLimitError, Attributes, GrantStart, Offset, ReservedName, RoomName, RowWrite, UserId, Via,
 };
-use smallvec::smallvec;
 
 use super::access::grants::{GRANTS_MAX, Granter, NOT_GRANTED};
 use super::removal::retention::{TRIM_MAX, after};
@@ -105,7 +104,7 @@ impl<R: Rows> Applier<'_, R> {
 
         let (life, epoch) = (room.life, stamp.epoch);
         let offsets = items.iter().map(|item| item.offset).collect();
-        let duplicates = smallvec![false; items.len()];
+        let duplicates = std::iter::repeat_n(false, items.len()).collect();
         effects.push(Effect::Appended { room: name.clone(), life, items });
         if !sent.is_empty() {
             effects.push(Effect::Appended { room: name.clone(), life, items: sent.into() });

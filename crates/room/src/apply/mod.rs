@@ -24,7 +24,6 @@ use roomkeeper_types::{
     ClusterId, Epoch, ItemKind, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId,
     Timestamp, UserId, Via,
 };
-use smallvec::smallvec;
 
 pub use outcome::{Effect, Outcome, Refusal};
 
@@ -398,7 +397,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         let trimmed = room.retain(run, items.len(), stamp.time)?;
         let (life, epoch) = (room.life, stamp.epoch);
         let offsets = items.iter().map(|item| item.offset).collect();
-        let duplicates = smallvec![false; items.len()];
+        let duplicates = std::iter::repeat_n(false, items.len()).collect();
         effects.push(Effect::Appended { room: name, life, items });
         effects.extend(redacted.into_iter().chain(trimmed));
         Ok(Outcome::Published { life, epoch, offsets, duplicates, answers: Vec::new() })
@@ -535,7 +534,7 @@ pub(crate) fn stored(known: &[KnownId]) -> Result<(Epoch, Vec<Offset>), usize> {
 
 /// The outcome of publishing what stands in the log already.
 pub(crate) fn stored_before(life: LifeId, epoch: Epoch, offsets: Vec<Offset>, known: &[KnownId]) -> Outcome {
-    let duplicates = smallvec![true; offsets.len()];
+    let duplicates = std::iter::repeat_n(true, offsets.len()).collect();
     let answers = answers(known.iter().map(|row| &row.answer));
     Outcome::Published { life, epoch, offsets: offsets.into(), duplicates, answers }
 }

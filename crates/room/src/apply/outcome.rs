@@ -81,9 +81,9 @@ pub enum Outcome {
         /// Epoch of the entry that stored them (of the newest one, where several did).
         epoch: Epoch,
         /// One per message. Short lists are inline, because every replica makes this outcome and only the owner reads it.
-        offsets: SmallVec<[Offset; 2]>,
+        offsets: SmallVec<Offset, 2>,
         /// One per message: whether it was stored before.
-        duplicates: SmallVec<[bool; 8]>,
+        duplicates: SmallVec<bool, 8>,
         /// One per message: what the room's app answered its sender, when it was stored. Empty: it answered none.
         answers: Vec<Option<Bytes>>,
     },

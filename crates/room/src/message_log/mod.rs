@@ -45,7 +45,7 @@ pub(crate) struct MessageLog {
     /// Ids that the run wrote; `None`: it forgot them.
     ids: HashMap<MessageId, Option<KnownId>>,
     /// The messages that the run appended, by batch, in the order of their offsets. No batch is empty.
-    appended: SmallVec<[Arc<[Item]>; 4]>,
+    appended: SmallVec<Arc<[Item]>, 4>,
     /// The messages that the run redacted.
     redacted: HashMap<Offset, Item>,
     tree: TreeWriter,

@@ -37,7 +37,7 @@ impl FilterBudget {
 
     fn allocate(&self, words: usize) -> Option<Filter> {
         let take = |free: usize| free.checked_sub(words * size_of::<u64>());
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok()?;
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, take).ok()?;
         Some(Filter { bloom: Bloom::new(words), budget: self.clone() })
     }
 }

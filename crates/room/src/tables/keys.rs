@@ -85,10 +85,10 @@ pub fn name(name: &RoomName) -> Vec<u8> {
 }
 
 /// [`name`] without an allocation.
-pub(crate) fn inline_name(name: &RoomName) -> SmallVec<[u8; 1 + RoomName::MAX_LEN]> {
+pub(crate) fn inline_name(name: &RoomName) -> SmallVec<u8, { 1 + RoomName::MAX_LEN }> {
     let mut key = SmallVec::new();
     key.push(Table::Name.byte());
-    key.extend_from_slice(name.as_str().as_bytes());
+    key.extend(name.as_str().as_bytes());
     key
 }
 

@@ -22,7 +22,7 @@ pub(super) async fn bundle(folder: &Path, code: &AppCode) -> Result<AppCode> {
     // The folder of a bare file name is empty.
     node.current_dir(Path::new(".").join(folder)).kill_on_drop(true);
     let mut node = node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().context(
-        "the app imports packages, and `node` could not be started to bundle them: install Node.js 20 or later, then run \
+        "the app imports packages, and `node` could not be started to bundle them: install Node.js 26 or later, then run \
          `npm install --save-dev rolldown` in your project",
     )?;
     let (mut input, sources) =

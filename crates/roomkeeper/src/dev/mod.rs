@@ -200,7 +200,7 @@ async fn wait_ready(http: &reqwest::Client, plans: &[Plan]) -> Result<()> {
 /// The nodes, and what to try.
 fn show(plans: &[Plan], children: &[Child], open: bool, restart_after: Option<Duration>) {
     let mut table = Table::new();
-    table.load_preset(UTF8_BORDERS_ONLY).set_header(["node", "clients", "peers", "operators", "pid"]);
+    table.load_style(UTF8_BORDERS_ONLY).set_header(["node", "clients", "peers", "operators", "pid"]);
     for (plan, child) in plans.iter().zip(children) {
         table.add_row([
             plan.node.to_string(),

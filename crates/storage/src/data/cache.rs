@@ -19,7 +19,7 @@ use super::block::Block;
 const NAMES_MAX: usize = 256;
 
 /// Keys of messages and ids need no allocation.
-pub(super) type Key = SmallVec<[u8; 40]>;
+pub(super) type Key = SmallVec<u8, 40>;
 
 /// What became of a row since the cache began.
 #[derive(Clone)]
@@ -72,7 +72,7 @@ impl Changes {
     }
 
     fn change(&mut self, key: &[u8], value: Option<&Bytes>, is_insert: bool) {
-        let previous = self.latest.insert(Key::from_slice(key), self.versions.len());
+        let previous = self.latest.insert(Key::from(key), self.versions.len());
         let is_new = previous.map_or(is_insert, |place| self.versions[place].change.is_new);
         self.versions.push(Version { change: Change { value: value.cloned(), is_new }, previous });
     }
@@ -130,7 +130,7 @@ impl Cache {
         } else if let [NAME_TABLE, ..] = key {
             let mut names = self.names.lock();
             if names.len() < NAMES_MAX {
-                names.insert(Key::from_slice(key), value.clone());
+                names.insert(Key::from(key), value.clone());
             }
         }
     }

@@ -147,7 +147,7 @@ fn write_data(dir: &Path) {
     let data = DataStore::open_with(dir, small_buffers()).unwrap();
     data.enable_heaps();
     let store = data.replica(REPLICA).unwrap();
-    for number in last_step(&store) + 1.. {
+    for number in last_step(&store) + 1..u64::MAX {
         write(&store, &step(number));
         say("wrote", number);
     }

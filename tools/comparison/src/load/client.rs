@@ -1,6 +1,5 @@
 //! One connection of a load. It publishes at the load's pace, and checks what it receives.
 
-use std::convert::Infallible;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
@@ -97,7 +96,7 @@ impl Client {
     }
 
     /// Runs until something is wrong.
-    pub(super) async fn run(mut self) -> Result<Infallible> {
+    pub(super) async fn run(mut self) -> Result<!> {
         let shared = self.shared.clone();
         let is_paced_by_others = matches!(shared.load.pace, Pace::Lead(_) | Pace::Rate(_));
         loop {

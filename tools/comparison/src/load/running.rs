@@ -1,6 +1,5 @@
 //! Starts the clients of a load, watches them, and checks at the end that nothing is missing.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
@@ -32,7 +31,7 @@ pub(crate) struct Counts {
 #[derive(Debug)]
 pub(crate) struct Running {
     shared: Arc<Shared>,
-    clients: JoinSet<Result<Infallible>>,
+    clients: JoinSet<Result<!>>,
 }
 
 impl Running {
@@ -61,7 +60,7 @@ impl Running {
     pub(crate) async fn watch(&mut self, duration: Duration) -> Result<()> {
         tokio::select! {
             () = sleep(duration) => Ok(()),
-            Some(ended) = self.clients.join_next() => match ended?? {},
+            Some(ended) = self.clients.join_next() => ended??,
         }
     }
 

@@ -1,6 +1,5 @@
 //! The most expensive legal commands, and the rooms that make them so. `gateway/tests/gateway/costs/table.rs` counts their costs.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -63,7 +62,7 @@ impl Habit {
         Self::Redact,
     ];
 
-    pub(super) async fn repeat(self, mut client: Client, room: Arc<Room>) -> Result<Infallible> {
+    pub(super) async fn repeat(self, mut client: Client, room: Arc<Room>) -> Result<!> {
         loop {
             self.perform(&mut client, &room).await?;
             if self != Self::Stall {

@@ -125,7 +125,7 @@ async fn measure_habit(
     }
     let mut figures = tokio::select! {
         probed = probe.measure() => probed?,
-        Some(ended) = noise.join_next() => match ended?? {},
+        Some(ended) = noise.join_next() => ended??,
     };
     let served = counts.served.load(Ordering::Relaxed);
     // The user's connections share one rate, so each round of a long habit may take longer than the probe.

@@ -1,6 +1,5 @@
 //! A crowd: members in child processes, because one process may open too few sockets.
 
-use std::convert::Infallible;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ const POLL: Duration = Duration::from_millis(20);
 #[derive(Default)]
 pub(super) struct Crowd {
     counts: Vec<watch::Receiver<Counts>>,
-    processes: JoinSet<Result<Infallible>>,
+    processes: JoinSet<Result<!>>,
 }
 
 impl Crowd {
@@ -69,7 +68,7 @@ impl Crowd {
             );
             tokio::select! {
                 () = sleep(POLL) => {}
-                Some(ended) = self.processes.join_next() => match ended?? {},
+                Some(ended) = self.processes.join_next() => ended??,
             }
         }
         Ok(())

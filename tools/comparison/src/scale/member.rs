@@ -1,6 +1,5 @@
 //! Members: sessions that stay in their rooms as the protocol prescribes, and count what they receive.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
@@ -67,7 +66,7 @@ pub(crate) async fn run_members(plan: Plan) -> Result<()> {
                 let line = json!(*counts.lock());
                 println!("{line}");
             }
-            Some(ended) = members.join_next() => match ended?? {},
+            Some(ended) = members.join_next() => ended??,
         }
     }
 }
@@ -118,7 +117,7 @@ struct Item {
 }
 
 impl Member {
-    async fn run(mut self) -> Result<Infallible> {
+    async fn run(mut self) -> Result<!> {
         sleep(START_SPACING * u32::try_from((self.number - self.plan.members.start) * self.rooms.len())?)
             .await;
         let mut redial = Redial::new(self.number % self.plan.nodes.len(), self.plan.nodes.len());

@@ -1,7 +1,5 @@
 //! A watcher of one room's summary, as an inbox has one for each room.
 
-use std::convert::Infallible;
-
 use anyhow::Result;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -42,7 +40,7 @@ impl Inbox {
     }
 
     /// Watches again only where the protocol requires it. After a revocation and a new grant, values have to arrive unasked.
-    async fn watch_at(&self, url: &str) -> Result<Infallible> {
+    async fn watch_at(&self, url: &str) -> Result<!> {
         let mut frames = Frames::open(&self.reader, self.transport, url).await?;
         loop {
             let began = self.reader.user.recorder.now();

@@ -100,7 +100,7 @@ export async function openWebPush({ contact, services = KNOWN_SERVICES }: WebPus
         // Google keeps only four topics for an offline device, so a fifth room would lose its notification.
         ...(!GOOGLE.includes(service) && { topic: data.tag }),
       });
-      // `fetch` adds this header itself. In Node.js 20 it refuses a given one, once a library such as Expo's has loaded undici 7.
+      // `fetch` adds this header itself. It can refuse a given one, once a library such as Expo's has loaded another undici.
       delete headers["Content-Length"];
       const signal = AbortSignal.timeout(REQUEST_MS);
       const response = await fetch(address, { method: "POST", headers, body: new Uint8Array(body), redirect: "manual", signal });

@@ -1,7 +1,6 @@
 //! Uploads by tus, at the owner and at other nodes.
 
 use std::collections::HashSet;
-use std::convert::Infallible;
 use std::future::ready;
 use std::pin::pin;
 use std::time::Duration;
@@ -104,7 +103,7 @@ async fn refused_object_is_deleted_unless_a_former_owner_may_have_committed_it()
         assert_eq!(patched.status.as_u16(), status, "{patched:?}");
 
         let prefix = folder_prefix(owner.rooms.host().identity().cluster, shard);
-        let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+        let find_named = |_: Vec<String>| ready(Ok::<_, !>(HashSet::new()));
         let swept = store.sweep(&prefix, Duration::MAX, None, find_named).await.unwrap();
         assert_eq!(swept.marked, folders);
     }
@@ -141,7 +140,7 @@ async fn concurrent_and_repeated_pieces_leave_only_the_objects_of_their_file() {
     // The first sweep marks the folder, and the second one counts its objects.
     let prefix = folder_prefix(owner.rooms.host().identity().cluster, shard);
     for objects in [0, 2] {
-        let find_named = |_: Vec<String>| ready(Ok::<_, Infallible>(HashSet::new()));
+        let find_named = |_: Vec<String>| ready(Ok::<_, !>(HashSet::new()));
         let swept = store.sweep(&prefix, Duration::ZERO, None, find_named).await.unwrap();
         assert_eq!(swept.deleted_pieces, objects);
     }
@@ -371,7 +370,7 @@ async fn piece_that_is_repeated_while_it_waits_goes_to_s3_once() {
         id: uuid().parse().unwrap(),
         meter: None,
     };
-    let append = |state| upload.append(state, stream::iter([Ok::<_, Infallible>(Bytes::from("abc"))]), None);
+    let append = |state| upload.append(state, stream::iter([Ok::<_, !>(Bytes::from("abc"))]), None);
     let first = append(upload.begin(3).await.unwrap());
     let second = append(upload.status().await.unwrap());
     let turn = node.rooms.limiter().admit_object(upload.identity.user(), upload.id).await;
