@@ -14,7 +14,7 @@ if [ ! -d "$build" ] && [ -d "$last" ]; then
     echo "Copying the compiled dependencies from $(readlink "$last") …" >&2
     rm -rf "$build.part"
     mkdir "$build.part"
-    for lock in "$last"/*/.cargo-lock; do
+    for lock in "$last"/*/.cargo-build-lock; do
         [ -e "$lock" ] || continue
         profile=$(basename "$(dirname "$lock")")
         # Leaves out a profile in which the other clone is compiling.
