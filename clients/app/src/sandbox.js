@@ -125,8 +125,9 @@ export function sandboxed(now, code) {
   const zone = process.env["TZ"];
   const isUtc = [0, 6].every((month) => new Date(2026, month).getTimezoneOffset() === 0);
   if (!isUtc) process.env["TZ"] = "UTC";
-  const unhook = hooks?.onInit((promise) => void (isOutside || promises.push(promise)));
   undo = apply(changes);
+  // Only now: the lazy globals that `apply` loads start promises of their own.
+  const unhook = hooks?.onInit((promise) => void (isOutside || promises.push(promise)));
   const known = new Set(Object.keys(globalThis));
   try {
     const result = code();
