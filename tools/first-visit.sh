@@ -17,7 +17,7 @@ chmod 755 "$root"
 mmdebstrap --quiet --variant=apt --include=make,passwd,sudo,unzip,ca-certificates "${DEBIAN_SUITE:-bookworm}" "$root"
 cp /etc/hosts "$root/etc"
 # A proxy may have a certificate from this machine's own authority.
-cp -r /usr/local/share/ca-certificates "$root/usr/local/share"
+cp -R /usr/local/share/ca-certificates "$root/usr/local/share"
 chroot "$root" update-ca-certificates >/dev/null
 chroot "$root" useradd --create-home ann
 printf '%s\n' 'ann ALL=(ALL) NOPASSWD: ALL' 'Defaults logfile=/var/log/sudo.log' >"$root/etc/sudoers.d/ann"

@@ -80,7 +80,7 @@ async function checkSearch(model: Model, system: System, user: User, search: Sea
   const expected = plainSearch(model, user, search);
 
   const hits: Hits["hits"] = [];
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const reply = await system.post<Hits>(user, path, { q, ...filters, limit: PAGE_HITS, after });
     assertSame(reply.error, refusal, `access to a search is wrong: ${who} gets`);
     if (refusal) return;

@@ -17,7 +17,7 @@ sed "s|@MAINTAINER@|$maintainer|" "$debian/control" >debian/control
 printf 'roomkeeper (%s) unstable; urgency=medium\n\n  * Release %s.\n\n -- %s  %s\n' \
     "$version" "$version" "$maintainer" "$(date -uR -d "@$SOURCE_DATE_EPOCH")" >debian/changelog
 
-cp -r "$tree" $root/usr
+cp -R "$tree" $root/usr
 # Debian 12's tools look for units only below /lib.
 mv $root/usr/lib/systemd $root/lib
 sed -i 's|/usr/local/bin/|/usr/bin/|' $root/lib/systemd/system/roomkeeper.service

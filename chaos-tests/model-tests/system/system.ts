@@ -231,7 +231,7 @@ export class System {
   /** Reads the whole log. Its items are small, so only the last page is short. */
   async log<Row = Item>(reader: Sender): Promise<{ status: number; texts: Text[]; items: Row[] }> {
     const items: Row[] = [];
-    for (let from = "beginning"; ; ) {
+    for (let from = "beginning"; ;) {
       const { status, body } = await this.send<{ items?: Row[]; next: number }>(reader, "GET", `/messages?limit=${PAGE_MAX}&from=${from}`);
       items.push(...(body.items ?? []));
       if (body.items?.length !== PAGE_MAX) return { status, texts: textsIn(items), items };

@@ -334,7 +334,7 @@ export class Backend {
   }
 
   async *#list<Row>(path: string, field: string, query: Record<string, string>, caller: { as?: Caller } = {}): AsyncGenerator<Row> {
-    for (const search = new URLSearchParams(query); ; ) {
+    for (const search = new URLSearchParams(query); ;) {
       const page = await this.#nodes.call<Record<string, Row[]> & { next?: string }>({
         method: "GET",
         path: `${path}?${search}`,

@@ -137,7 +137,7 @@ export class Queue<Job> {
   async *#readDue(stage: Stage<Job>, life: string, from: number, signal: AbortSignal): AsyncGenerator<Item<Entry<Job>>> {
     const wake = (): void => stage.wake.abort();
     signal.addEventListener("abort", wake, { once: true });
-    for (let next = from; !signal.aborted; ) {
+    for (let next = from; !signal.aborted;) {
       stage.wake = new AbortController();
       const page = await this.#readPage(stage, life, next);
       for (const item of page.items) {

@@ -97,7 +97,7 @@ export class ClosedRooms {
     const start = (rows.findLast((row) => !row.acked)?.offset ?? rows[0].offset - 1) + 1;
     if (summary?.head === start && (this.keepsExpired || summary.first <= rows[0].offset)) return;
     try {
-      for (let offset = start; offset < start + KEPT; ) {
+      for (let offset = start; offset < start + KEPT;) {
         const { items, next } = await this.connection.request("history", { room, life: meta.life, from: { offset } });
         if (isOver()) return;
         if (items.length === 0) return await this.#trim(room, meta, rows[0].offset, isOver);

@@ -116,7 +116,7 @@ export class OlderPages<T> {
   async #complete(last: number, isOver: () => boolean): Promise<void> {
     const { log, page } = this.copy;
     const start = this.host.connection.has("pages") ? await this.#findStart(last, isOver) : last - page + 1;
-    for (let replies = 0; replies < EXTRA_REPLIES_MAX && !isOver(); ) {
+    for (let replies = 0; replies < EXTRA_REPLIES_MAX && !isOver();) {
       const missing = log.missing();
       if (!missing || missing[1] < start) return;
       replies += await this.#fetch(Math.max(start, missing[0], missing[1] - STEP + 1), missing[1], isOver);

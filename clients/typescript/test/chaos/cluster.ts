@@ -80,7 +80,7 @@ export class Node extends NodeProcess {
 
   async readLog(room: string): Promise<Item[]> {
     const items: Item[] = [];
-    for (let next = 1; ; ) {
+    for (let next = 1; ;) {
       const page = JSON.parse(await this.request(`/v1/rooms/${room}/messages?limit=1000&from=${next}`)) as { items: Item[]; next: number };
       if (page.items.length === 0) return items;
       items.push(...page.items);

@@ -16,7 +16,7 @@ async function changeGrants(urls: string[], transport: Transport, started: () =>
   const room = client.room(name);
   expect(client.connection.getSnapshot().url).toBe(urls[0]);
   started();
-  for (let elsewhere = 0; elsewhere < 3; ) {
+  for (let elsewhere = 0; elsewhere < 3;) {
     await room.grant("bob");
     await room.revoke("bob");
     if (client.connection.getSnapshot().url !== urls[0]) elsewhere++;

@@ -86,7 +86,7 @@ function reader(bytes: Bytes, from: number): (length: number) => number {
 
 function readBoxes(bytes: Bytes, from: number, to: number): Box[] {
   const boxes: Box[] = [];
-  for (let start = from; start + 8 <= to; ) {
+  for (let start = from; start + 8 <= to;) {
     const length = reader(bytes, start)(4);
     const isLong = length === 1;
     const content = start + (isLong ? 16 : 8);

@@ -20,7 +20,7 @@ export function cleanJpeg(bytes: Bytes): Bytes | undefined {
   const output = new Output(bytes);
   output.append([0xff, START]);
   let hasPixels = false;
-  for (let at = findMarker(bytes, 2); at < bytes.length; ) {
+  for (let at = findMarker(bytes, 2); at < bytes.length;) {
     const marker = bytes[at + 1]!;
     if (marker === END || marker === START) {
       // A wrong length has led into an embedded thumbnail, so cutting here would lose the picture.
@@ -49,7 +49,7 @@ export function cleanJpeg(bytes: Bytes): Bytes | undefined {
  */
 function isVideo(bytes: Bytes): boolean {
   const sizes: string[] = [];
-  for (let at = 0; at < bytes.length && sizes.length < 3; ) {
+  for (let at = 0; at < bytes.length && sizes.length < 3;) {
     const marker = bytes[at + 1]!;
     const end = marker === START || marker === END ? at + 2 : endOfSegment(bytes, at);
     const next = findMarker(bytes, end);

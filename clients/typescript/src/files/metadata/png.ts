@@ -8,7 +8,7 @@ const KEPT = /^[A-Z]|tRNS|bKGD|gAMA|cHRM|sRGB|iCCP|cICP|mDC[Vv]|cLL[Ii]|sBIT|pHY
 export function cleanPng(bytes: Bytes): Bytes | undefined {
   const output = new Output(bytes);
   output.append(bytes.subarray(0, 8));
-  for (let at = 8; at + 12 <= bytes.length; ) {
+  for (let at = 8; at + 12 <= bytes.length;) {
     const type = textAt(bytes, at + 4);
     if (!/^[a-z]{4}$/i.test(type)) return undefined;
     const end = at + 12 + viewOf(bytes).getUint32(at);

@@ -16,7 +16,7 @@ export function cleanWebp(bytes: Bytes): Bytes | undefined {
   let removed = HAS_EXIF | HAS_XMP;
   /** What a truncated file lacks of its last chunk. Decoders show the start only if the file's length counts that. */
   let missing = 0;
-  for (let at = 12; at + 8 <= fileEnd; ) {
+  for (let at = 12; at + 8 <= fileEnd;) {
     const type = textAt(bytes, at);
     // ImageMagick 6 pads "XMP" with a zero byte.
     if (!/^[ -~\0]{4}$/.test(type)) return undefined;
