@@ -5,6 +5,7 @@ import type { WebSocketConstructor } from "../../types/connection.js";
 import type { PollLimit } from "./poll-limit.js";
 
 const SUBPROTOCOL = "roomkeeper.v1.json";
+const UNREF = Symbol.for("nodejs.unref");
 /** The close code of a connection that ended without one. */
 export const BROKEN = 1006;
 
@@ -38,7 +39,7 @@ export interface Listener {
   closed(code: number, reason: string): void;
 }
 
-/** The part of the standard `WebSocket` that the client uses, and `terminate` of the package `ws`. */
+/** The part of the standard `WebSocket` that the client uses, `terminate` of the package `ws`, and `unref` of Node.js. */
 interface StandardSocket extends Omit<Socket, "close" | "abort"> {
   onopen: () => void;
   onmessage: (event: { data: unknown }) => void;
@@ -46,6 +47,7 @@ interface StandardSocket extends Omit<Socket, "close" | "abort"> {
   onclose: (event: { code: number; reason: string }) => void;
   close(code?: number): void;
   terminate?: () => void;
+  [UNREF]?: () => void;
 }
 
 /** Throws what the class's constructor throws. */
@@ -72,6 +74,8 @@ export function openWebSocket({ url, hello, WebSocket }: Endpoint, listener: Lis
     } catch {
       // `ws` throws if the socket is not open yet, but still closes it.
     }
+    // The WebSocket of Node.js waits without a limit for the closing handshake, so a frozen node would keep the process running.
+    socket[UNREF]?.();
   };
   return {
     get bufferedAmount() {
