@@ -1,4 +1,4 @@
-"""Serves the page beside it, and tokens to people who are signed in. Needs the packages `pyjwt` and `cryptography`."""
+"""Serves the page beside it, and tokens to people who are signed in. Needs the packages `pyjwt` 2.16 and `cryptography`."""
 import base64, json, time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -6,14 +6,14 @@ from pathlib import Path
 import jwt
 
 FOLDER = Path(__file__).parent
-KEY = (FOLDER / "token.key").read_text()
+KEY = jwt.Key.load((FOLDER / "token.key").read_text(), "EdDSA")
 
 
 def token_for(user):
     """A token for this user, valid for an hour."""
     scopes = [{"rooms": "hello", "actions": ["create", "publish", "subscribe", "history"]}]
     claims = {"sub": user, "exp": int(time.time()) + 3600, "scopes": scopes}
-    return jwt.encode(claims, KEY, algorithm="EdDSA", headers={"kid": "main"})
+    return jwt.encode(claims, KEY, headers={"kid": "main"})
 
 
 def user_of(headers):

@@ -35,7 +35,7 @@ def test_key_is_read_as_people_save_it(form: str, tmp_path: Path) -> None:
     file = tmp_path / "token-2.key"
     file.write_bytes(SAVED[form])
     token = SigningKey.from_file(file).sign("ann")
-    assert jwt.decode_complete(token, KEY.public_key(), ["EdDSA"])["header"]["kid"] == "main-2"
+    assert jwt.decode_complete(token, jwt.Key.load(KEY.public_key(), "EdDSA"))["header"]["kid"] == "main-2"
 
 
 @pytest.mark.parametrize("reason", WRONG)
@@ -52,13 +52,13 @@ def test_key_given_as_a_file_name_is_not_repeated() -> None:
 def test_key_selects_the_algorithm() -> None:
     for algorithm, key in {"ES256": ec.generate_private_key(ec.SECP256R1()), "RS256": rsa.generate_private_key(65537, 2048)}.items():
         token = SigningKey(key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())).sign("ann")
-        assert jwt.decode(token, key.public_key(), [algorithm])["sub"] == "ann"
+        assert jwt.decode(token, jwt.Key.load(key.public_key(), algorithm))["sub"] == "ann"
 
 
 def test_secret_signs_the_claims() -> None:
     key = SigningKey(f"\ufeff{'s' * 32}\r\n", secret=True)
     token = key.sign("ann", ttl=timedelta(days=2), issuer="shop", audience="rooms", id="7")
-    claims = jwt.decode(token, "s" * 32, ["HS256"], issuer="shop", audience="rooms")
+    claims = jwt.decode(token, jwt.Key.load("s" * 32, "HS256"), issuer="shop", audience="rooms")
     assert (claims["exp"] - claims["iat"], claims["jti"]) == (172_800, "7")
 
 

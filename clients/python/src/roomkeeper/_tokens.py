@@ -21,7 +21,6 @@ from .types import Action
 
 TOKEN_BYTES_MAX = 8192
 SECRET_BYTES_MIN = 32
-Key = Ed25519PrivateKey | EllipticCurvePrivateKey | RSAPrivateKey | str
 
 
 class SigningKey:
@@ -34,7 +33,7 @@ class SigningKey:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", kid):
             raise ValueError("kid: expected 1 to 64 characters of A-Z a-z 0-9 . _ -")
         self.kid = kid
-        self._algorithm, self._key = _read_secret(key) if secret else _read_private_key(key)
+        self._key = _read_secret(key) if secret else _read_private_key(key)
 
     @classmethod
     def from_file(cls, path: str | PathLike[str], *, kid: str | None = None, secret: bool = False) -> Self:
@@ -78,7 +77,7 @@ class SigningKey:
             "aud": audience,
         }
         present = {name: value for name, value in claims.items() if value is not None}
-        token = jwt.encode(present, self._key, self._algorithm, headers={"kid": self.kid})
+        token = jwt.encode(present, self._key, headers={"kid": self.kid})
         if len(token) > TOKEN_BYTES_MAX:
             raise ValueError("scopes: the token exceeds 8 KiB; use patterns or grants instead of listing rooms")
         return token
@@ -104,14 +103,14 @@ def _encode_scope(rooms: str, actions: Sequence[Action]) -> dict[str, object]:
     return {"rooms": rooms, "actions": list(actions)}
 
 
-def _read_secret(content: str | bytes) -> tuple[str, Key]:
+def _read_secret(content: str | bytes) -> jwt.Key:
     text = decode_text(content)
     if "-----BEGIN" in text or len(text.encode()) < SECRET_BYTES_MIN:
         raise ValueError(f"expected a secret of at least {SECRET_BYTES_MIN} bytes that is not PEM")
-    return "HS256", text
+    return jwt.Key.from_secret(text, "HS256")
 
 
-def _read_private_key(content: str | bytes) -> tuple[str, Key]:
+def _read_private_key(content: str | bytes) -> jwt.Key:
     blocks = find_blocks(content, "PRIVATE KEY")
     if not blocks and find_blocks(content, "PUBLIC KEY"):
         raise ValueError("this is a public key: sign with token.key, not token.key.pub")
@@ -124,9 +123,9 @@ def _read_private_key(content: str | bytes) -> tuple[str, Key]:
     except (ValueError, UnsupportedAlgorithm):
         raise ValueError("the private key is damaged, or not in a format of `openssl pkey`") from None
     if isinstance(key, Ed25519PrivateKey):
-        return "EdDSA", key
+        return jwt.Key.load(key, "EdDSA")
     if isinstance(key, EllipticCurvePrivateKey) and isinstance(key.curve, SECP256R1):
-        return "ES256", key
+        return jwt.Key.load(key, "ES256")
     if isinstance(key, RSAPrivateKey) and key.key_size >= 2048:
-        return "RS256", key
+        return jwt.Key.load(key, "RS256")
     raise ValueError("expected a key for Ed25519, P-256, or RSA with at least 2048 bits")
