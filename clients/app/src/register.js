@@ -1,4 +1,6 @@
 // `node --import @roomkeeper/app/register --test` finds "roomkeeper:app" in tests.
-import { register } from "node:module";
+import { registerHooks } from "node:module";
 
-register("./resolve.js", import.meta.url);
+const APP = { url: new URL("./index.js", import.meta.url).href, shortCircuit: true };
+
+registerHooks({ resolve: (specifier, context, next) => (specifier === "roomkeeper:app" ? APP : next(specifier, context)) });
