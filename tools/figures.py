@@ -12,6 +12,9 @@ from typing import Any
 PAGES = ("README.md", "docs/benchmarks.md", "docs/more-shards.md", "docs/sizing.md")
 TEMPLATES = "tools/comparison/tables.txt"
 RESULTS = "docs/benchmarks.jsonl"
+# The packages' build against the release build. Its rows have the names of those against JetStream, so they get a prefix.
+PGO_RESULTS = "docs/benchmarks-pgo.jsonl"
+PGO_PREFIX = "pgo-"
 PASSAGE = re.compile(r"<!-- (awaiting|generated) figures: (\S+) -->\n.*?<!-- end of figures -->\n", re.DOTALL)
 OURS = "Roomkeeper"
 # Each of these may come from another build and machine than the rest, because its passage names them.
@@ -49,8 +52,17 @@ def group_names(results: dict[str, Any], label: str) -> dict[str, str]:
     return {setup: ", ".join(names) for setup, names in groups.items()}
 
 
-def without_real_users(results: dict[str, Any]) -> dict[str, Any]:
-    return {name: result for name, result in results.items() if name not in REAL_USERS}
+def read_results(root: Path) -> dict[str, Any]:
+    def read(path: Path, prefix: str = "") -> dict[str, Any]:
+        return {prefix + result["name"]: result for result in map(json.loads, path.read_text().splitlines())}
+
+    pgo = root / PGO_RESULTS
+    return read(root / RESULTS) | (read(pgo, PGO_PREFIX) if pgo.exists() else {})
+
+
+def select_rows_and_trials(results: dict[str, Any]) -> dict[str, Any]:
+    """Returns the results that must share one build and machine."""
+    return {name: result for name, result in results.items() if name not in REAL_USERS and not name.startswith(PGO_PREFIX)}
 
 
 def tabulate_setups(results: dict[str, Any]) -> str:
@@ -68,7 +80,7 @@ class Figures:
         return re.sub(r"\{(.+?)\}", lambda match: self.field(match[1]), template)
 
     def field(self, text: str) -> str:
-        shared = without_real_users(self.results).values()
+        shared = select_rows_and_trials(self.results).values()
         if text in ("commit", "build", "machine"):
             return str(next(iter(shared))["setup"][text])
         if text == "peers":
@@ -134,7 +146,7 @@ def fill_page(page: str, templates: dict[str, str], results: dict[str, Any]) -> 
             filled = Figures(results).fill(templates[name]).strip()
         except Missing as missing:
             if state == "generated":
-                raise SystemExit(f'figures.py: "{name}" needs {missing}, which {RESULTS} lacks; measure it again') from None
+                raise SystemExit(f'figures.py: "{name}" needs {missing}, which the results lack; measure it again') from None
             return match[0]
         return f"<!-- generated figures: {name} -->\n\n{filled}\n\n<!-- end of figures -->\n"
 
@@ -151,8 +163,8 @@ def main() -> None:
     args = parser.parse_args()
     _, *parts = re.split(r"^== (\S+)\n", (args.root / TEMPLATES).read_text(), flags=re.MULTILINE)
     templates = dict(zip(parts[::2], parts[1::2], strict=True))
-    results = {result["name"]: result for result in map(json.loads, (args.root / RESULTS).read_text().splitlines())}
-    builds = group_names(without_real_users(results), "{commit} ({build}) on {machine}")
+    results = read_results(args.root)
+    builds = group_names(select_rows_and_trials(results), "{commit} ({build}) on {machine}")
     if len(builds) > 1:
         print(f"The pages stay as they are until the rows and trials of {RESULTS} are from one build and machine. It has:")
         for build, names in builds.items():
