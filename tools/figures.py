@@ -40,8 +40,11 @@ def format_rounded(number: float) -> str:
 
 
 def format_range(values: list[float]) -> str:
-    spread = "one run" if len(values) == 1 else f"{format_rounded(min(values))}\N{EN DASH}{format_rounded(max(values))}"
-    return f"{format_rounded(median(values))} ({spread})"
+    low = format_rounded(min(values))
+    high = format_rounded(max(values))
+    if low == high:
+        return f"{low} ({'one' if len(values) == 1 else 'every'} run)"
+    return f"{format_rounded(median(values))} ({low}\N{EN DASH}{high})"
 
 
 def group_names(results: dict[str, Any], label: str) -> dict[str, str]:
