@@ -65,8 +65,11 @@ pub(crate) async fn measure(args: &Args, ours: &System, results: &Results) -> Re
     if args.load_flags.iter().any(|flag| flag == "--help") {
         return run(args, &sides[0]).await.map(drop);
     }
-    if results.keeps(if args.failover { "kill" } else { COSTS })? {
-        return Ok(());
+    // The setup includes the phases, whose results are saved together. So any one of them shows a finished run.
+    for name in std::iter::once(COSTS).chain(PHASES.map(|(_, name)| name)) {
+        if results.keeps(name)? {
+            return Ok(());
+        }
     }
     let mut order: Vec<_> = sides.iter_mut().collect();
     for turn in 1..=args.turns {

@@ -21,7 +21,7 @@ struct Setup {
     commit: String,
     build: String,
     machine: String,
-    /// The flags that size the load.
+    /// The flags that size the load, or that choose its phases or the other system.
     load: String,
     text: String,
 }
@@ -132,6 +132,12 @@ fn load_flags(args: &Args) -> String {
     if args.noisy_connections != NOISY_CONNECTIONS {
         flags.push(format!("--noisy-connections {}", args.noisy_connections));
     }
+    if let Some(other) = &args.against {
+        flags.push(format!("--against {}", other.display()));
+    }
+    if args.failover {
+        flags.push("--failover".to_owned());
+    }
     if !args.load_flags.is_empty() {
         flags.push(format!("-- {}", args.load_flags.join(" ")));
     }
@@ -140,7 +146,16 @@ fn load_flags(args: &Args) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    #[test]
+    fn another_baseline_or_other_phases_are_another_setup() {
+        let load = |line: &str| load_flags(&Args::parse_from(line.split(' ')));
+        assert_ne!(load("comparison --against old"), load("comparison"));
+        assert_ne!(load("comparison --real-users --failover"), load("comparison --real-users"));
+    }
 
     #[test]
     fn resuming_keeps_only_what_was_saved_with_the_same_setup() {
