@@ -30,7 +30,8 @@ export async function perform({ slotMs, isOver }: Pace, actionsOf: (slot: number
     // A schedule that is behind must still let the users receive.
     await yieldToEvents();
     for (const { action, dueAt } of timed.sort((one, other) => one.dueAt - other.dueAt)) {
-      if (dueAt > performance.now()) await sleep(dueAt - performance.now());
+      const waitMs = dueAt - performance.now();
+      if (waitMs > 0) await sleep(waitMs);
       action(dueAt);
     }
   }
