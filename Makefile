@@ -89,7 +89,7 @@ build:
 	tools/sbom.py target/release/roomkeeper >target/release/roomkeeper.cdx.json
 	@echo "built target/release/roomkeeper"
 
-# The binary of the packages. Profile-guided optimisation makes it a tenth faster or more, and its build twice as long.
+# The binary of the packages. Profile-guided optimisation saves CPU time, and makes its build twice as long.
 build-pgo:
 	tools/pgo.sh target/pgo/roomkeeper
 	@echo "built target/pgo/roomkeeper"
