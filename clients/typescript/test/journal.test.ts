@@ -1,4 +1,4 @@
-/** What outlasts a page whose disk is full. `schedules.test.ts` has the races. */
+/** What outlasts a page whose disk is full or hangs. `schedules.test.ts` has the races. */
 import { beforeEach, expect, it, vi } from "vitest";
 import { createClient, type Storage } from "../src/index.js";
 import { setUpdate, updateOf } from "../src/storage/atomic.js";
@@ -89,6 +89,62 @@ it.each([
   const { client } = await page({ storage });
   await settled(client.outbox.drained());
   expect(log()).toEqual(["kept"]);
+});
+
+/** A page whose disk never answers edits a message of the room, and is left. */
+async function editWithoutDisk(id: string, text: string): Promise<void> {
+  const hang = () => new Promise<never>(() => {});
+  const hanging = { ...storage, read: hang, write: hang };
+  setUpdate(hanging, hang);
+  const client = createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage: hanging });
+  const room = client.room("a");
+  room.subscribe(() => {});
+  await vi.advanceTimersByTimeAsync(10_000);
+  room.edit(id, text);
+  await settled(client.outbox.drained());
+  void client.close();
+  await vi.advanceTimersByTimeAsync(10_000);
+}
+
+it.each(["disk", "journal"])("an edit in the %s does not undo a later one, of a page that could not read it", async (place) => {
+  const first = await page({ storage });
+  const id = first.room.send("first");
+  const other = first.room.send("other");
+  await pass();
+  first.client.disconnect();
+  isFull = place === "journal";
+  first.room.edit(id, "second");
+  first.room.edit(other, "other, edited");
+  await close(first.client);
+  isFull = false;
+
+  await editWithoutDisk(id, "third");
+  const { client, room } = await page({ storage });
+  await settled(client.outbox.drained());
+  await pass();
+  expect(shown(room)).toEqual(["third", "other, edited"]);
+});
+
+it("an edit replaces that of a page without a disk, although the clock was set back", async () => {
+  const first = await page({ storage });
+  const id = first.room.send("first");
+  await pass();
+  await close(first.client);
+  await editWithoutDisk(id, "second");
+
+  vi.setSystemTime(Date.now() - 3_600_000);
+  // A new page does not remember the ids of the last one.
+  vi.resetModules();
+  const sdk = await import("../src/index.js");
+  const client = sdk.createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage });
+  const room = client.room("a");
+  room.subscribe(() => {});
+  await pass();
+  room.edit(id, "third");
+  await settled(client.outbox.drained());
+  await pass();
+  expect(shown(room)).toEqual(["third"]);
+  await close(client);
 });
 
 it("a wipe deletes the journal of its user, and keeps that of another", async () => {

@@ -15,6 +15,7 @@ import { Disk } from "./disk.js";
 import { boundTo, type Ended, type Group, isSameAuthor, type Signature } from "./group.js";
 import { RecentIds } from "./local.js";
 import type { QueueNews, Stored } from "./news.js";
+import { OvertakingEdits } from "./overtaking.js";
 import { inOrder } from "./table.js";
 import type { Tabs } from "./tabs.js";
 import { type Change, Transaction } from "./transaction.js";
@@ -89,6 +90,7 @@ export class Queue {
   /** The messages that the user has deleted from the outbox. */
   readonly #deleted: RecentIds;
   readonly #unrecorded: RecentIds;
+  readonly overtaking: OvertakingEdits;
   /** True from `pagehide` to `pageshow`. */
   #isUnloading = false;
   #isJournalDue = false;
@@ -103,6 +105,7 @@ export class Queue {
   ) {
     this.#deleted = new RecentIds(tabs.localArea("deleted/"), () => this.user);
     this.#unrecorded = new RecentIds(tabs.localArea("tried/"), () => this.user);
+    this.overtaking = new OvertakingEdits(new RecentIds(tabs.localArea("edited/"), () => this.user));
     this.disk = new Disk(vault, tabs, bytes, this.#unrecorded, {
       amend: (outbox, room) => this.amend(outbox, room),
       admit: (group) => this.#admit(group),
@@ -220,6 +223,7 @@ export class Queue {
     const { action, life, together, allowGaps, needsRoom, privateLife, bytes, pictures, mayBeStored } = draft;
     // A replay from the journal places the group by its id.
     follow(this.view.table.lastPlace);
+    if (action === "edit") this.overtaking.follow(draft.messages[0]!.ref!);
     const messages = draft.messages.map((message) => ({ ...message, id: uuid() }));
     const first = messages[0]!;
     const { ref = "", part_index } = first;
@@ -287,6 +291,7 @@ export class Queue {
   }
 
   amend(outbox: Transaction, room: string): void {
+    this.overtaking.dropOvertaken(outbox, room);
     amend(outbox, room, this.withdrawn);
   }
 
@@ -312,6 +317,7 @@ export class Queue {
     await this.disk.change((outbox) => outbox.erase(outbox.all()));
     this.#deleted.clear();
     this.#unrecorded.clear();
+    this.overtaking.clear();
     this.#isClearing = false;
   }
 
