@@ -1,14 +1,17 @@
 /** What outlasts a page whose disk is full or hangs. `schedules.test.ts` has the races. */
-import { beforeEach, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { createClient, type Storage } from "../src/index.js";
 import { setUpdate, updateOf } from "../src/storage/atomic.js";
 import { close, disk, page, pass, server, shown, unsent } from "./support/fake-device.js";
+import { Refusal } from "./support/fake-room.js";
 import { FakeLocalStorage } from "./support/local-storage.js";
 import { log, settled, shared } from "./support/with-files.js";
 
 let storage: Storage;
 let isFull: boolean;
 let window: EventTarget;
+/** Disconnects the page of `editWithoutDisk`. */
+let disconnect: () => void;
 
 beforeEach(() => {
   const base = shared();
@@ -91,8 +94,8 @@ it.each([
   expect(log()).toEqual(["kept"]);
 });
 
-/** A page whose disk never answers edits a message of the room, and is left. */
-async function editWithoutDisk(id: string, text: string): Promise<void> {
+/** A page whose disk never answers edits a message of the room. It is left afterwards, unless it `crashes`. */
+async function editWithoutDisk(id: string, text: string, { crashes = false } = {}): Promise<void> {
   const hang = () => new Promise<never>(() => {});
   const hanging = { ...storage, read: hang, write: hang };
   setUpdate(hanging, hang);
@@ -100,29 +103,46 @@ async function editWithoutDisk(id: string, text: string): Promise<void> {
   const room = client.room("a");
   room.subscribe(() => {});
   await vi.advanceTimersByTimeAsync(10_000);
+  disconnect = client.disconnect;
   room.edit(id, text);
-  await settled(client.outbox.drained());
+  await pass();
+  const journal = () => Object.keys(localStorage).filter((key) => key.includes("journal/"));
+  const former = journal();
   void client.close();
   await vi.advanceTimersByTimeAsync(10_000);
+  if (crashes) for (const key of journal()) if (!former.includes(key)) localStorage.removeItem(key);
+  server.intercept = () => {};
 }
 
-it.each(["disk", "journal"])("an edit in the %s does not undo a later one, of a page that could not read it", async (place) => {
-  const first = await page({ storage });
-  const id = first.room.send("first");
-  const other = first.room.send("other");
-  await pass();
-  first.client.disconnect();
-  isFull = place === "journal";
-  first.room.edit(id, "second");
-  first.room.edit(other, "other, edited");
-  await close(first.client);
-  isFull = false;
+function refuse(): never {
+  throw new Refusal("invalid");
+}
 
-  await editWithoutDisk(id, "third");
-  const { client, room } = await page({ storage });
-  await settled(client.outbox.drained());
-  await pass();
-  expect(shown(room)).toEqual(["third", "other, edited"]);
+describe.each(["disk", "journal"])("an edit in the %s, and a later one of a page that could not read it", (place) => {
+  it.each([
+    { outcome: "is acked", intercept: () => {}, text: "third" },
+    { outcome: "is stored without an ack", intercept: () => disconnect(), text: "third" },
+    { outcome: "is refused", intercept: refuse, text: "second" },
+    { outcome: "is lost in a crash", intercept: () => [disconnect(), refuse()], crashes: true, text: "second" },
+  ])("leave the text $text if the later one $outcome", async ({ intercept, crashes, text }) => {
+    const first = await page({ storage });
+    const id = first.room.send("first");
+    const other = first.room.send("other");
+    await pass();
+    first.client.disconnect();
+    isFull = place === "journal";
+    first.room.edit(id, "second");
+    first.room.edit(other, "other, edited");
+    await close(first.client);
+    isFull = false;
+
+    server.intercept = (command) => command === "edit" && intercept();
+    await editWithoutDisk(id, "third", { crashes: crashes === true });
+    const { client, room } = await page({ storage });
+    await settled(client.outbox.drained());
+    await pass();
+    expect(shown(room)).toEqual([text, "other, edited"]);
+  });
 });
 
 it("an edit replaces that of a page without a disk, although the clock was set back", async () => {

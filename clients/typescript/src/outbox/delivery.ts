@@ -340,7 +340,6 @@ export class Delivery {
       const message = "it may have been stored some time ago; the server does not remember";
       return this.#end(batch, "uncertain", new RoomkeeperError("timeout", message, false));
     }
-    if (queue.isDiskFailing) queue.overtaking.add(batch);
     queue.mark(batch, true);
     await this.#publish(room, batch, checked).finally(() => queue.mark(batch, false));
   }

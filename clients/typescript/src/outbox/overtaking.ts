@@ -1,6 +1,6 @@
 /**
  * A tab whose disk fails sends its edits from memory, ahead of earlier ones that it cannot read. Those would later restore an outdated
- * text, so the tabs remember such edits, and drop the earlier ones of the same message.
+ * text, so they are dropped. A later edit that was refused, or lost with its tab, drops nothing.
  */
 
 import { follow } from "../base/uuid.js";
@@ -13,7 +13,7 @@ export class OvertakingEdits {
   /** @param recent has the id of each edit and that of its message, with a space between them */
   constructor(private readonly recent: RecentIds) {}
 
-  /** Call it before the groups are published: their page may be gone when the ack arrives. */
+  /** Remembers the edits among these groups, which the server has stored without the disk's knowledge. */
   add(groups: readonly Group[]): void {
     this.recent.add(groups.filter(isEdit).map((edit) => `${edit.id} ${refOf(edit)}`));
   }
@@ -27,7 +27,10 @@ export class OvertakingEdits {
     const edits = outbox.of(room).filter(isEdit);
     if (edits.length === 0) return;
     const last = this.#lastByMessage();
-    outbox.takeBack(edits.filter((edit) => edit.id < (last.get(refOf(edit)) ?? "")));
+    const isEarlier = (edit: Group) => edit.id < (last.get(refOf(edit)) ?? "");
+    // The server may have stored an open attempt, and would then skip its repetition behind the earlier edit.
+    for (const edit of edits) if (edit.tried !== undefined && !edit.ended && !isEarlier(edit)) last.set(refOf(edit), edit.id);
+    outbox.takeBack(edits.filter(isEarlier));
   }
 
   clear(): void {

@@ -90,7 +90,7 @@ export class Queue {
   /** The messages that the user has deleted from the outbox. */
   readonly #deleted: RecentIds;
   readonly #unrecorded: RecentIds;
-  readonly overtaking: OvertakingEdits;
+  readonly #overtaking: OvertakingEdits;
   /** True from `pagehide` to `pageshow`. */
   #isUnloading = false;
   #isJournalDue = false;
@@ -105,7 +105,7 @@ export class Queue {
   ) {
     this.#deleted = new RecentIds(tabs.localArea("deleted/"), () => this.user);
     this.#unrecorded = new RecentIds(tabs.localArea("tried/"), () => this.user);
-    this.overtaking = new OvertakingEdits(new RecentIds(tabs.localArea("edited/"), () => this.user));
+    this.#overtaking = new OvertakingEdits(new RecentIds(tabs.localArea("edited/"), () => this.user));
     this.disk = new Disk(vault, tabs, bytes, this.#unrecorded, {
       amend: (outbox, room) => this.amend(outbox, room),
       admit: (group) => this.#admit(group),
@@ -223,7 +223,7 @@ export class Queue {
     const { action, life, together, allowGaps, needsRoom, privateLife, bytes, pictures, mayBeStored } = draft;
     // A replay from the journal places the group by its id.
     follow(this.view.table.lastPlace);
-    if (action === "edit") this.overtaking.follow(draft.messages[0]!.ref!);
+    if (action === "edit") this.#overtaking.follow(draft.messages[0]!.ref!);
     const messages = draft.messages.map((message) => ({ ...message, id: uuid() }));
     const first = messages[0]!;
     const { ref = "", part_index } = first;
@@ -291,7 +291,7 @@ export class Queue {
   }
 
   amend(outbox: Transaction, room: string): void {
-    this.overtaking.dropOvertaken(outbox, room);
+    this.#overtaking.dropOvertaken(outbox, room);
     amend(outbox, room, this.withdrawn);
   }
 
@@ -317,7 +317,7 @@ export class Queue {
     await this.disk.change((outbox) => outbox.erase(outbox.all()));
     this.#deleted.clear();
     this.#unrecorded.clear();
-    this.overtaking.clear();
+    this.#overtaking.clear();
     this.#isClearing = false;
   }
 
@@ -367,8 +367,15 @@ export class Queue {
     if (known.length === 0) return known;
     const entries = this.host.stored(known);
     if (entries.length > 0) this.vault.cache(entries);
-    const removed = this.disk.change((outbox) => known.map(([group]) => outbox.delete(group.id)), "fact");
-    if (known.some(([{ bytes }]) => bytes)) void removed.then(() => this.vault.compact());
+    const groups = known.map(([group]) => group);
+    if (this.isDiskFailing) this.#overtaking.add(groups);
+    const remove: Change = (outbox) => {
+      // The disk may have shown an earlier edit since the attempt began.
+      for (const { action, room } of groups) if (action === "edit") this.#overtaking.dropOvertaken(outbox, room);
+      for (const { id } of groups) outbox.delete(id);
+    };
+    const removed = this.disk.change(remove, "fact");
+    if (groups.some(({ bytes }) => bytes)) void removed.then(() => this.vault.compact());
     return known;
   }
 
