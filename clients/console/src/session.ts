@@ -140,10 +140,16 @@ export const session = {
   },
   /** Forgets the token and everything that is stored on this device, unsent messages too. */
   async signOut(): Promise<void> {
-    await end("wipe");
+    let refusal: string | undefined;
+    try {
+      await end("wipe");
+    } catch (error) {
+      console.warn("the stored messages were not deleted", error);
+      refusal = "You are signed out, but this browser still has your messages. To delete them, clear this site’s data.";
+    }
     forgetUserKeys();
     setToken(undefined);
-    set({ phase: "signed-out", refusal: undefined });
+    set({ phase: "signed-out", refusal });
   },
   /** Goes on under another name, on clusters that take users at their word. */
   async rename(name: string): Promise<void> {

@@ -94,6 +94,8 @@ export async function wipeChat(user: string): Promise<void> {
   for (const device of [new Device(user), ...sessions.map(({ device }) => device)]) device.wipe();
   // A client wipes the data of its current user.
   const own = sessions.filter(({ client, identity }) => !identity.isOtherUser(client.connection.getSnapshot().user));
-  const clients = own.length > 0 ? own.map(({ client }) => client) : [createClient({ user, connect: false })];
-  for (const client of new Set(clients)) await client.wipe();
+  for (const client of new Set(own.map(({ client }) => client))) await client.wipe();
+  if (own.length > 0) return;
+  const client = createClient({ user, connect: false });
+  await client.wipe().finally(client.close);
 }

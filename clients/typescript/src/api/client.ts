@@ -80,7 +80,8 @@ export interface Client {
   readonly close: () => Promise<void>;
   /**
    * Ends the client and deletes its user's data on this device, including unsent messages: check `outbox` first. The user's other tabs
-   * become `signed-out`. The data of other users stays.
+   * become `signed-out`. The data of other users stays. Rejects with `client_storage` if the storage fails or does not answer; you can
+   * then call it again.
    */
   readonly wipe: () => Promise<void>;
   /**

@@ -80,6 +80,10 @@ class ClientState {
   #shownFor: string | undefined;
   #loadedFor: string;
   #isEnded = false;
+  /** The last call of `close`. */
+  #closing: Promise<void> | undefined;
+  /** The wipe that is running or has succeeded. */
+  #wiping: Promise<void> | undefined;
 
   constructor(
     private readonly options: ClientOptions,
@@ -282,8 +286,13 @@ class ClientState {
         this.#inbox.park();
       },
       setBackground: (isInBackground) => this.#connection.setBackground(isInBackground),
-      close: () => this.#close(),
-      wipe: () => this.#wipe(),
+      // A wipe closes the client only if it succeeds, and reports its error to its own caller.
+      close: () => (this.#closing = this.#wiping?.catch(() => this.#close()) ?? this.#close()),
+      wipe: () =>
+        (this.#wiping ??= this.#wipe().catch((error: unknown) => {
+          this.#wiping = undefined;
+          throw error;
+        })),
       mayKeepLocation: async (file) => this.#extras.files.mayKeepLocation(toInputs({ files: [file] }, files)[0]!, files),
     };
   }
@@ -554,14 +563,14 @@ class ClientState {
   async #wipe(): Promise<void> {
     this.#disconnect("closed");
     // Also waits until the device's name is written.
-    await Promise.allSettled([this.#account.read(), this.#device]);
+    await Promise.allSettled([this.#account.read(), this.#device, this.#closing]);
     if (this.#account.isAnonymous) await within(this.#connection.identified, IDENTIFY_MS);
     this.#account.leave();
     this.#isEnded = true;
     await this.#queue.loaded;
     this.#tabs.tell({ wiped: true });
     await this.#queue.clear();
-    await this.#vault.rewrite((all) => this.#account.wiped(all));
+    await this.#vault.wipe((all) => this.#account.wiped(all));
     await this.#close();
   }
 

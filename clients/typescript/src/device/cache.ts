@@ -162,14 +162,14 @@ export class RoomCache {
   }
 
   /** Changes rows, and deletes the thumbnails that no row names afterwards. */
-  #rewrite(select: (entries: readonly Entry[]) => Entry[], begin?: () => void): Promise<void> {
+  async #rewrite(select: (entries: readonly Entry[]) => Entry[], begin?: () => void): Promise<void> {
     const prefix = this.#prefix;
     const withThumbnails = (entries: readonly Entry[]): Entry[] => {
       const changes = select(entries);
       const rows = rowsOf([...new Map([...entries, ...changes])]);
       return [...changes, ...retainThumbnails(prefix, entries, rows)];
     };
-    return this.vault.rewrite(withThumbnails, prefix, begin);
+    await this.vault.rewrite(withThumbnails, prefix, begin);
   }
 
   get #prefix(): string {

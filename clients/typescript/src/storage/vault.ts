@@ -10,7 +10,9 @@ const CACHE = "m/";
 const CACHE_MS = 250;
 /** Time limit for the disk: browsers leave requests to IndexedDB without an answer, for example after the device woke up. */
 const ANSWER_MS = 3_000;
-/** The end of that time has its own timer: when a paused page continues, its timers may fire before it gets the waiting answers. */
+/** The limit during a wipe, which reads and deletes the whole cache. */
+const WIPE_MS = 20_000;
+/** The end of the limit has its own timer: when a paused page continues, its timers may fire before it gets the waiting answers. */
 const GRACE_MS = 250;
 /** Delay before the next attempt while the disk fails. */
 export const RETRY_MS = 5_000;
@@ -48,9 +50,12 @@ export class Vault {
   #next: Promise<void> | undefined;
   /** A request was not answered in time, and still is not. */
   isLate = false;
+  #limitMs = ANSWER_MS;
+  /** Whether a read has ever succeeded. */
+  #hasAnswered = false;
   #isClosed = false;
   /** The last call of `rewrite`. */
-  #rewriting = Promise.resolve();
+  #rewriting = Promise.resolve(true);
   #compactTimer: ReturnType<typeof setTimeout> | undefined;
   #cacheTimer: ReturnType<typeof setTimeout> | undefined;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
@@ -93,7 +98,11 @@ export class Vault {
   async read(from: string, to: string, limit?: number): Promise<readonly Entry[] | undefined> {
     try {
       // Also throws if the storage returns something other than entries.
-      return await this.inTime(async () => (await this.storage.read(from, to, limit)).map(([key, value]): Entry => [String(key), value]));
+      const entries = await this.inTime(async () =>
+        (await this.storage.read(from, to, limit)).map(([key, value]): Entry => [String(key), value]),
+      );
+      this.#hasAnswered ||= entries !== undefined;
+      return entries;
     } catch (cause) {
       const unreadable = new RoomkeeperError("client_storage", "what is stored on this device cannot be read", true, { cause });
       this.#damage = unreadable;
@@ -173,16 +182,32 @@ export class Vault {
 
   /**
    * Writes the changes that `select` returns for the entries whose key begins with `prefix`, and removes the former values from the medium.
-   * Calls run one at a time; `begin` is called before this one reads.
+   * Calls run one at a time; `begin` is called before this one reads. Resolves with false if the disk may still have the former values.
    */
-  rewrite(select: (all: readonly Entry[]) => readonly Entry[], prefix = "", begin?: () => void): Promise<void> {
+  rewrite(select: (all: readonly Entry[]) => readonly Entry[], prefix = "", begin?: () => void): Promise<boolean> {
     return (this.#rewriting = this.#rewriting.then(async () => {
       begin?.();
-      if (this.#isClosed) return;
-      const changes = select((await this.list(prefix)) ?? this.unsaved(prefix));
+      if (this.#isClosed) return false;
+      const found = await this.list(prefix);
+      const changes = select(found ?? this.unsaved(prefix));
       await this.write(changes);
       if (changes.length > 0) this.compact();
+      return found !== undefined && (changes.length === 0 || !this.#failure);
     }));
+  }
+
+  /** Like `rewrite` for all entries, also after `close`. Rejects if the disk may still have the former values. */
+  async wipe(select: (all: readonly Entry[]) => readonly Entry[]): Promise<void> {
+    const wasClosed = this.#isClosed;
+    this.#isClosed = false;
+    this.#limitMs = WIPE_MS;
+    const isDone = await this.rewrite(select);
+    this.#limitMs = ANSWER_MS;
+    // A browser that blocks site data refuses every read, and its users must still be able to sign out.
+    const isBlocked = !this.#hasAnswered && !this.isLate;
+    if (wasClosed) await this.close();
+    if (isDone || isBlocked) return;
+    throw new RoomkeeperError("client_storage", "the data on this device could not be deleted", true, { cause: this.problem });
   }
 
   /** Has the storage remove replaced and deleted values from its medium, soon. */
@@ -263,15 +288,16 @@ export class Vault {
     for (const [key, value] of entries) if (this.#unsaved.get(key) === value) this.#unsaved.delete(key);
   }
 
-  /** Waits for an answer of the disk: at most `ANSWER_MS`, and not at all while an earlier one is late. */
+  /** Waits for an answer of the disk: at most `#limitMs`, and not at all while an earlier one is late. */
   async inTime<T>(ask: () => Promise<T>): Promise<T | undefined> {
     if (this.isLate) return undefined;
     const answer = ask();
+    const ms = this.#limitMs;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise<undefined>((resolve) => {
       const giveUp = () => {
         this.isLate = true;
-        this.#fail(new Error(`no answer within ${ANSWER_MS} ms`));
+        this.#fail(new Error(`no answer within ${ms} ms`));
         const answered = () => {
           this.isLate = false;
           void this.write([PROBE]);
@@ -279,7 +305,7 @@ export class Vault {
         answer.then(answered, answered);
         resolve(undefined);
       };
-      timer = setTimeout(() => (timer = setTimeout(giveUp, GRACE_MS)), ANSWER_MS - GRACE_MS);
+      timer = setTimeout(() => (timer = setTimeout(giveUp, GRACE_MS)), ms - GRACE_MS);
     });
     return Promise.race([answer, late]).finally(() => clearTimeout(timer));
   }
