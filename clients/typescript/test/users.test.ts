@@ -220,9 +220,10 @@ it("wipe deletes one user's data, and everything with the last user", async () =
   expect([node.log, await storage.read("", "\uffff")]).toEqual([["bob: of bob", "ann: of ann"], []]);
 });
 
-it("wipe signs out the user's other tabs, and no others", async () => {
+it.each(["an open", "a closed"])("wipe of %s client signs out the user's other tabs, and no others", async (state) => {
   storage = { ...storage, sharedAs: "users-test" };
   const [first, second, bob] = [await page(as("ann")), await page(as("ann"), "of ann"), await page(as("bob"), "of bob")];
+  if (state === "a closed") await close(first);
   await first.wipe();
   await expect.poll(() => second.connection.getSnapshot().status).toBe("signed-out");
   await close(second);

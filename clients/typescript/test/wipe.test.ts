@@ -1,6 +1,6 @@
 /** A wipe resolves only if the data is gone. `users.test.ts` shows whose data it deletes. */
 import { beforeEach, expect, it, vi } from "vitest";
-import type { Storage } from "../src/index.js";
+import { createClient, type Storage } from "../src/index.js";
 import { close, disk, page, pass, server, storage } from "./support/fake-device.js";
 
 /** Runs before each request to the disk. */
@@ -65,6 +65,23 @@ it("a wipe waits longer than other requests, because it reads everything", async
     return storage.read(from, to, limit);
   };
   const { client } = await page({ storage: { ...storage, read }, connect: false });
+  expect(await outcome(client.wipe())).toBeUndefined();
+  expect(await disk()).not.toContain("secret");
+});
+
+it("a wipe waits for a disk that another tab's wipe keeps busy", async () => {
+  const { client } = await page({ storage: faulty, connect: false });
+  const free = new Promise((resolve) => setTimeout(resolve, 10_000));
+  before = () => free;
+  expect(await outcome(client.wipe())).toBeUndefined();
+  expect(await disk()).not.toContain("secret");
+});
+
+it("a wipe rejects if the disk answers too late to name the user", async () => {
+  const free = new Promise((resolve) => setTimeout(resolve, 10_000));
+  before = () => free;
+  const client = createClient({ url: "http://127.0.0.1:9", storage: faulty, connect: false });
+  expect(await outcome(client.wipe())).toBe("client_storage");
   expect(await outcome(client.wipe())).toBeUndefined();
   expect(await disk()).not.toContain("secret");
 });

@@ -562,15 +562,17 @@ class ClientState {
 
   async #wipe(): Promise<void> {
     this.#disconnect("closed");
+    const reading = this.#account.read();
     // Also waits until the device's name is written.
-    await Promise.allSettled([this.#account.read(), this.#device, this.#closing]);
+    await Promise.allSettled([reading, this.#device, this.#closing]);
     if (this.#account.isAnonymous) await within(this.#connection.identified, IDENTIFY_MS);
     this.#account.leave();
     this.#isEnded = true;
     await this.#queue.loaded;
+    this.#tabs.join();
     this.#tabs.tell({ wiped: true });
     await this.#queue.clear();
-    await this.#vault.wipe((all) => this.#account.wiped(all));
+    await this.#vault.wipe((all) => this.#account.wiped(all), await reading);
     await this.#close();
   }
 

@@ -107,9 +107,14 @@ export class Tabs {
     if (name === this.#name) return;
     this.close();
     this.#name = name;
-    if (name === undefined) return;
+    this.join();
+  }
+
+  /** Opens the user's channel, also after `close`. */
+  join(): void {
+    if (this.#name === undefined || this.#channel) return;
     try {
-      this.#channel = this.#sharing.channel?.(name);
+      this.#channel = this.#sharing.channel?.(this.#name);
       if (this.#channel) this.#channel.onmessage = ({ data }) => this.#hear(data as Broadcast);
     } catch {
       // Without a channel, this tab sends whatever it finds on disk.

@@ -50,7 +50,8 @@ export class Vault {
   #next: Promise<void> | undefined;
   /** A request was not answered in time, and still is not. */
   isLate = false;
-  #limitMs = ANSWER_MS;
+  /** While set, requests get `WIPE_MS`, even behind a late one: the wipe of another tab may keep the disk busy. */
+  #isWiping = false;
   /** Whether a read has ever succeeded. */
   #hasAnswered = false;
   #isClosed = false;
@@ -196,17 +197,20 @@ export class Vault {
     }));
   }
 
-  /** Like `rewrite` for all entries, also after `close`. Rejects if the disk may still have the former values. */
-  async wipe(select: (all: readonly Entry[]) => readonly Entry[]): Promise<void> {
+  /**
+   * Like `rewrite` for all entries, also after `close`. Rejects if the disk may still have the former values.
+   * @param knowsUsers whether `select` can tell whose entry it is
+   */
+  async wipe(select: (all: readonly Entry[]) => readonly Entry[], knowsUsers: boolean): Promise<void> {
     const wasClosed = this.#isClosed;
     this.#isClosed = false;
-    this.#limitMs = WIPE_MS;
+    this.#isWiping = true;
     const isDone = await this.rewrite(select);
-    this.#limitMs = ANSWER_MS;
+    this.#isWiping = false;
     // A browser that blocks site data refuses every read, and its users must still be able to sign out.
     const isBlocked = !this.#hasAnswered && !this.isLate;
     if (wasClosed) await this.close();
-    if (isDone || isBlocked) return;
+    if ((isDone && knowsUsers) || isBlocked) return;
     throw new RoomkeeperError("client_storage", "the data on this device could not be deleted", true, { cause: this.problem });
   }
 
@@ -288,15 +292,17 @@ export class Vault {
     for (const [key, value] of entries) if (this.#unsaved.get(key) === value) this.#unsaved.delete(key);
   }
 
-  /** Waits for an answer of the disk: at most `#limitMs`, and not at all while an earlier one is late. */
+  /** Waits for an answer of the disk: at most `ANSWER_MS`, and not at all while an earlier one is late, except in a wipe. */
   async inTime<T>(ask: () => Promise<T>): Promise<T | undefined> {
-    if (this.isLate) return undefined;
+    const isPatient = this.#isWiping;
+    if (this.isLate && !isPatient) return undefined;
     const answer = ask();
-    const ms = this.#limitMs;
+    const ms = isPatient ? WIPE_MS : ANSWER_MS;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise<undefined>((resolve) => {
       const giveUp = () => {
         this.isLate = true;
+        if (isPatient) this.#isWiping = false;
         this.#fail(new Error(`no answer within ${ms} ms`));
         const answered = () => {
           this.isLate = false;
