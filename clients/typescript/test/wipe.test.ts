@@ -2,6 +2,7 @@
 import { beforeEach, expect, it, vi } from "vitest";
 import { createClient, type Storage } from "../src/index.js";
 import { close, disk, page, pass, server, storage } from "./support/fake-device.js";
+import { shared } from "./support/with-tabs.js";
 
 /** Runs before each request to the disk. */
 let before: (request: "read" | "write") => Promise<unknown> | undefined;
@@ -77,13 +78,19 @@ it("a wipe waits for a disk that another tab's wipe keeps busy", async () => {
   expect(await disk()).not.toContain("secret");
 });
 
-it("a wipe rejects if the disk answers too late to name the user", async () => {
-  const free = new Promise((resolve) => setTimeout(resolve, 10_000));
+it.each([
+  { ms: 10_000, first: undefined },
+  { ms: 30_000, first: "client_storage" },
+])("a wipe finds its user and their tabs on a disk that first answers after $ms ms", async ({ ms, first }) => {
+  const tabs = shared();
+  const other = await page({ storage: tabs, token: () => new Promise<string>(() => {}), connect: false });
+  const free = new Promise((resolve) => setTimeout(resolve, ms));
   before = () => free;
-  const client = createClient({ url: "http://127.0.0.1:9", storage: faulty, connect: false });
-  expect(await outcome(client.wipe())).toBe("client_storage");
+  const client = createClient({ url: "http://127.0.0.1:9", storage: { ...tabs, ...faulty }, connect: false });
+  expect(await outcome(client.wipe())).toBe(first);
   expect(await outcome(client.wipe())).toBeUndefined();
   expect(await disk()).not.toContain("secret");
+  expect(other.client.connection.getSnapshot().status).toBe("signed-out");
 });
 
 it("a wipe resolves where the browser blocks the storage", async () => {

@@ -562,17 +562,18 @@ class ClientState {
 
   async #wipe(): Promise<void> {
     this.#disconnect("closed");
-    const reading = this.#account.read();
     // Also waits until the device's name is written.
-    await Promise.allSettled([reading, this.#device, this.#closing]);
+    await Promise.allSettled([this.#account.read(), this.#device, this.#closing]);
+    const knowsUsers = await this.#vault.forWipe(() => this.#account.read());
     if (this.#account.isAnonymous) await within(this.#connection.identified, IDENTIFY_MS);
     this.#account.leave();
     this.#isEnded = true;
     await this.#queue.loaded;
+    this.#tabs.open(this.#account.writer);
     this.#tabs.join();
     this.#tabs.tell({ wiped: true });
     await this.#queue.clear();
-    await this.#vault.wipe((all) => this.#account.wiped(all), await reading);
+    await this.#vault.wipe((all) => this.#account.wiped(all), knowsUsers);
     await this.#close();
   }
 

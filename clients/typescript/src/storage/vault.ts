@@ -204,14 +204,19 @@ export class Vault {
   async wipe(select: (all: readonly Entry[]) => readonly Entry[], knowsUsers: boolean): Promise<void> {
     const wasClosed = this.#isClosed;
     this.#isClosed = false;
-    this.#isWiping = true;
-    const isDone = await this.rewrite(select);
-    this.#isWiping = false;
+    const rewrite = () => this.rewrite(select);
+    const isDone = await (knowsUsers ? this.forWipe(rewrite) : rewrite());
     // A browser that blocks site data refuses every read, and its users must still be able to sign out.
     const isBlocked = !this.#hasAnswered && !this.isLate;
     if (wasClosed) await this.close();
     if ((isDone && knowsUsers) || isBlocked) return;
     throw new RoomkeeperError("client_storage", "the data on this device could not be deleted", true, { cause: this.problem });
+  }
+
+  /** Runs a step of a wipe, whose requests get more time. */
+  forWipe<T>(step: () => Promise<T>): Promise<T> {
+    this.#isWiping = true;
+    return step().finally(() => (this.#isWiping = false));
   }
 
   /** Has the storage remove replaced and deleted values from its medium, soon. */
