@@ -8,6 +8,7 @@
 mod plain;
 mod trial;
 
+mod admin_changes;
 mod administration;
 mod backends;
 mod backup;

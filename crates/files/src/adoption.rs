@@ -103,6 +103,7 @@ pub(crate) fn adopted(node: &Node) -> Vec<Adoption> {
 /// Adopts a cluster. A repeated adoption keeps its time. Returns false after a concurrent change.
 pub(crate) async fn add(node: &Node, cluster: ClusterId) -> Result<bool, OperateError> {
     let adopter = node.identity().cluster;
+    node.catch_up_records().await?;
     let present = record_of(node, cluster);
     let time = present.as_ref().and_then(|record| time_in(record, adopter));
     let record = record_by(adopter, time.unwrap_or_else(|| node.clock().now()));
@@ -111,6 +112,7 @@ pub(crate) async fn add(node: &Node, cluster: ClusterId) -> Result<bool, Operate
 
 /// Deletes a cluster's record, even one from a backup. Returns false after a concurrent change.
 pub(crate) async fn remove(node: &Node, cluster: ClusterId) -> Result<bool, OperateError> {
+    node.catch_up_records().await?;
     let present = record_of(node, cluster);
     node.set_record(TABLE, cluster.to_string(), present, None).await
 }

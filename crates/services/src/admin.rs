@@ -89,6 +89,7 @@ async fn add(
     if keep_headers && !headers.is_empty() {
         return Err(Refused::bad_request("expected either headers or keep_headers"));
     }
+    node.catch_up_records().await?;
     let present = record_of(&node, &name);
     let headers = match present.as_deref().filter(|_| keep_headers) {
         Some(record) => {
@@ -111,6 +112,7 @@ async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<St
     check_name(&name)?;
     let unknown =
         || Refused::conflict(format!("there is no service {name}: `roomkeeper service list` shows all"));
+    node.catch_up_records().await?;
     let present = record_of(&node, &name).ok_or_else(unknown)?;
     if let Some(check) = users_of(&node, &name).map_err(Refused::conflict)?.first() {
         return Err(Refused::conflict(format!(

@@ -186,6 +186,7 @@ async fn add(
         return Err(Refused::bad_request(format!("rooms: expected 1 to {PATTERNS_MAX} patterns")));
     }
     let note = format!("{} to {url}", rooms.iter().map(RoomPattern::as_str).collect::<Vec<_>>().join(","));
+    node.catch_up_records().await?;
     let present = record_of(&node, &name);
     let mut webhook = match &present {
         Some(record) => decode(&name, record)?,
@@ -223,7 +224,7 @@ async fn add(
 }
 
 async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<StatusCode, Refused> {
-    set(&node, &name, Some(existing(&node, &name)?), None).await.map(|()| StatusCode::NO_CONTENT)
+    set(&node, &name, Some(existing(&node, &name).await?), None).await.map(|()| StatusCode::NO_CONTENT)
 }
 
 async fn rotate(
@@ -233,7 +234,7 @@ async fn rotate(
 ) -> Result<StatusCode, Refused> {
     let RotateSecret { secret, overlap_ms } =
         parse(&body, r#"{"secret": "whsec_…", "overlap_ms": 86400000}"#)?;
-    let record = existing(&node, &name)?;
+    let record = existing(&node, &name).await?;
     let mut webhook = decode(&name, &record)?;
     webhook.rotate(secret, Timestamp(node.clock().now().millis().saturating_add(overlap_ms)));
     set(&node, &name, Some(record), Some(webhook.encode())).await.map(|()| StatusCode::NO_CONTENT)
@@ -244,7 +245,7 @@ async fn skip(
     Path(name): Path<String>,
     Json(SkipItem { room, offset }): Json<SkipItem>,
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
-    let record = existing(&node, &name)?;
+    let record = existing(&node, &name).await?;
     let mut webhook = decode(&name, &record)?;
     let nodes = progress_of_all(&node).await;
     let mut blockers =
@@ -272,10 +273,12 @@ fn decode(name: &str, record: &[u8]) -> Result<Webhook, Refused> {
     Webhook::decode(record).map_err(|why| Refused::conflict(format!("{name}: {why}: remove it first")))
 }
 
-fn existing(node: &Node, name: &str) -> Result<Bytes, Refused> {
+async fn existing(node: &Node, name: &str) -> Result<Bytes, Refused> {
     let unknown =
         || Refused::conflict(format!("there is no webhook {name}: `roomkeeper webhook list` shows all"));
-    record_of(node, &check_name(name)?).ok_or_else(unknown)
+    let name = check_name(name)?;
+    node.catch_up_records().await?;
+    record_of(node, &name).ok_or_else(unknown)
 }
 
 fn check_name(name: &str) -> Result<String, Refused> {

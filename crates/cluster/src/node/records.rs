@@ -114,6 +114,22 @@ impl Node {
         drop(self.shared.has_heard_leader.subscribe().wait_for(|has_heard| *has_heard).await);
     }
 
+    /// Waits until [`Node::records`] includes every change that had finished before the call, on whichever node. Call it before
+    /// an operator's change reads them. A node that lags for ten seconds goes on, because [`Node::set_record`] refuses old values.
+    ///
+    /// # Errors
+    /// [`OperateError::Unavailable`]: meta has no leader.
+    pub async fn catch_up_records(&self) -> Result<(), OperateError> {
+        let meta = &self.shared.meta;
+        let deadline = Instant::now() + TIMEOUT;
+        let fresh = meta.fresh_with_records(deadline).await;
+        let (_, leader) = fresh.map_err(|error| OperateError::Unavailable(error.to_string()))?;
+        while meta.applied() < leader.applied && Instant::now() < deadline {
+            sleep(BEHIND_PAUSE).await;
+        }
+        Ok(())
+    }
+
     /// Sets a record to `value` if it has the `expected` value; `None` means absent. Returns whether it has `value` now, so a
     /// repetition succeeds too. Waits up to two seconds for [`Node::records`] to show the outcome.
     ///

@@ -128,6 +128,7 @@ async fn set(
             r#"{error}; an example is {{"messages_per_second": 100, "bytes": 1000000}}"#
         ))
     })?;
+    limits.node.catch_up_records().await?;
     let present = limits.record(&subject);
     let former = present.as_deref().map(Limit::decode).transpose();
     let former = former.map_err(|why| Refused::conflict(format!("{why}: remove the limit first")))?;
@@ -140,6 +141,7 @@ async fn remove(State(limits): State<Limits>, Path(subject): Path<String>) -> Re
     let subject = parse(&subject)?;
     let unknown =
         || Refused::conflict(format!("there is no limit {subject}: `roomkeeper limit list` shows all"));
+    limits.node.catch_up_records().await?;
     let present = limits.record(&subject).ok_or_else(unknown)?;
     limits.replace(&subject, Some(present), None).await.map(|()| StatusCode::NO_CONTENT)
 }

@@ -129,6 +129,7 @@ impl Follower {
         &self,
         change: impl FnOnce(&mut KeyRing, &[RingKey]) -> Result<(), RingError>,
     ) -> Result<Listing, Refused> {
+        self.node.catch_up_records().await?;
         let record = self.record();
         let stored = record.as_deref().map(KeyRing::decode).transpose().map_err(Refused::conflict)?;
         let mut ring = stored.unwrap_or_default();

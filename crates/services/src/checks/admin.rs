@@ -97,6 +97,7 @@ async fn add(
         Refused::bad_request(format!(r#"{why}; an example is {{"rooms": ["dm:*"], "service": "moderate"}}"#))
     })?;
     definition.validate().map_err(Refused::bad_request)?;
+    node.catch_up_records().await?;
     require_service(&node, &definition.service).map_err(Refused::conflict)?;
     let note = Note::new(serde_json::json!(CheckDefinition { secret: None, ..definition.clone() }));
     let present = record_of(&node);
@@ -114,6 +115,7 @@ async fn add(
 
 async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<StatusCode, Refused> {
     name.parse::<CheckName>().map_err(Refused::bad_request)?;
+    node.catch_up_records().await?;
     let present = record_of(&node);
     let left = match decode(present.as_deref()) {
         Ok(mut definitions) => {
