@@ -182,7 +182,8 @@ impl Runner {
         } else {
             JobKind::VerifyFiles
         };
-        let lock = self.unless_stopped(Lock::take(&repository)).await.map_err(|error| (waiting, error))?;
+        let lock =
+            Lock::take_unless_stopped(&repository, &self.stop).await.map_err(|error| (waiting, error))?;
         let created = self.create_if_due(&repository, &lock).await.map_err(of_backup);
         // Even after a failure, because the leftovers of a killed backup may have filled the disk.
         let pruned = self.prune_if_due(&repository, &lock).await.map_err(|error| (JobKind::Prune, error));

@@ -4,6 +4,7 @@
 //! measured by the storage's clock alone. A holder that has not renewed its lock counts it as lapsed well before others may ignore it.
 //! A prune then stops. A backup takes the lock again, and checks that its files are still there.
 
+use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -58,6 +59,22 @@ impl<'r> Lock<'r> {
             }
         }
         Err(Error::Locked(repository.name.clone()))
+    }
+
+    /// Like [`Lock::take`], but fails with [`Error::Interrupted`] once `stop` is cancelled.
+    pub(crate) async fn take_unless_stopped(
+        repository: &'r Repository,
+        stop: &CancellationToken,
+    ) -> Result<Self, Error> {
+        let mut taking = pin!(Self::take(repository));
+        if let Some(taken) = stop.run_until_cancelled(&mut taking).await {
+            return taken;
+        }
+        // A dropped attempt would leave its lock, and hold up all other processes until that expires.
+        if let Ok(Ok(lock)) = timeout(RELEASE_TIMEOUT, taking).await {
+            lock.release().await;
+        }
+        Err(Error::Interrupted)
     }
 
     /// Extends the lock, or takes it again if it has lapsed. `false`: another process has it.
@@ -169,8 +186,24 @@ mod tests {
     use std::sync::Arc;
 
     use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn stop_between_writing_the_lock_and_listing_the_others_leaves_no_lock() {
+        let slow = ThrottleConfig { wait_list_per_call: CHECK_EVERY, ..ThrottleConfig::default() };
+        let objects = Arc::new(ThrottledStore::new(InMemory::new(), slow));
+        let repository = Repository::new(objects, "memory".to_owned(), None);
+        let stop = CancellationToken::new();
+        let stopping = async {
+            sleep(CHECK_EVERY / 2).await;
+            stop.cancel();
+        };
+        let (taken, ()) = tokio::join!(Lock::take_unless_stopped(&repository, &stop), stopping);
+        assert!(matches!(taken, Err(Error::Interrupted)));
+        assert!(repository.objects_in(LOCKS).await.unwrap().is_empty());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn lapsed_lock_is_taken_again_in_a_new_term_unless_another_process_has_it() {
