@@ -7,6 +7,27 @@ use serde_json::{Value, json};
 
 const NODES: usize = 3;
 
+/// Each turn goes to the next node.
+async fn send(cluster: &Cluster, turn: usize, method: &Method, path: &str, body: &Value) -> Value {
+    let admin = Http::new(format!("http://{}", cluster.addresses(turn % NODES).admin)).unwrap();
+    let admin = admin.with("roomkeeper-admin", "1").with("content-type", "application/json");
+    let answer = admin.send(method.clone(), &format!("/v1/{path}"), body.to_string()).await.unwrap();
+    assert!(answer.status < 300, "turn {turn}, {method} {path}: {}", answer.body);
+    answer.body
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn list_shows_the_change_that_another_node_has_just_made() {
+    let cluster = Cluster::start(NODES).await.unwrap();
+    for turn in 0..50 * NODES {
+        let apps = json!([format!("bot{turn}")]);
+        let service = json!({ "url": "http://127.0.0.1:9/unused", "apps": apps });
+        send(&cluster, turn, &Method::PUT, "services/model", &service).await;
+        let listing = send(&cluster, turn + 1, &Method::GET, "services", &Value::Null).await;
+        assert_eq!(listing["services"][0]["apps"], apps);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_change_sees_the_one_that_another_node_has_just_made() {
     let cluster = Cluster::start(NODES).await.unwrap();
@@ -27,9 +48,6 @@ async fn each_change_sees_the_one_that_another_node_has_just_made() {
     // Each change reaches each node ten times.
     let requests = changes.iter().cycle().take(10 * NODES * changes.len());
     for (turn, (method, path, body)) in requests.enumerate() {
-        let admin = Http::new(format!("http://{}", cluster.addresses(turn % NODES).admin)).unwrap();
-        let admin = admin.with("roomkeeper-admin", "1").with("content-type", "application/json");
-        let answer = admin.send(method.clone(), &format!("/v1/{path}"), body.to_string()).await.unwrap();
-        assert!(answer.status < 300, "turn {turn}, {method} {path}: {}", answer.body);
+        send(&cluster, turn, method, path, body).await;
     }
 }

@@ -58,6 +58,7 @@ pub fn routes(node: Node) -> Routes {
 }
 
 async fn list(State(node): State<Node>) -> Json<Listing> {
+    node.try_catch_up_records().await;
     let records = node.records().borrow().clone();
     let services = records.iter().filter(|((table, _), _)| *table == RecordTable::Services);
     let services = services.map(|((_, name), record)| {

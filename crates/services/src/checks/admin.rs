@@ -72,6 +72,7 @@ pub(super) fn routes(node: Node) -> Routes {
 }
 
 async fn list(State(node): State<Node>) -> Result<Json<Listing>, Refused> {
+    node.try_catch_up_records().await;
     let definitions = decode(record_of(&node).as_deref()).map_err(Refused::conflict)?;
     let paused = pause::is_paused(&node.records().borrow()).then_some(pause::NOTICE);
     let checks = definitions.into_iter().map(|(name, definition)| {
