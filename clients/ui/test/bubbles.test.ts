@@ -91,9 +91,15 @@ test.for(["list", "bubbles"])("in the layout %s, a quote leads to its original, 
   const ann = await open("ann", room, { layout });
   await quoteIn(ann, "A lost answer").getByText("The original message is not available").waitFor();
   expect(await quoteIn(ann, "A lost answer").isDisabled()).toBe(true);
-  await button(ann, "You Note 210.").click();
-  await message(ann, "Note 210.").and(ann.locator("[aria-current=true]:focus")).waitFor();
-  await button(ann, "Jump to latest").click();
+  // The jump comes in the frame that shows the original, while the virtualiser still corrects its position.
+  const focused = await button(ann, "You Note 210.").evaluate(async (quote) => {
+    quote.click();
+    while (!document.querySelector("[aria-current=true]:focus")) await new Promise(requestAnimationFrame);
+    const text = document.activeElement.textContent;
+    document.querySelector(".rk-jump").click();
+    return text;
+  });
+  expect(focused).toContain("Note 210.");
   await button(ann, "You Note 3.").click();
   await message(ann, "Note 3.").and(ann.locator("[aria-current=true]:focus")).waitFor();
 });

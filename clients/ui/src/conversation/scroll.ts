@@ -8,6 +8,8 @@ import { useWatching } from "./watching.js";
 const REPORT_INTERVAL_MS = 100;
 /** Scroll positions are rounded. */
 const END_TOLERANCE_PX = 4;
+/** Below the end of any list, however its rows grow. The browser stops at the end. */
+const BEYOND_END_PX = 10_000_000;
 
 /** A row to bring into view. Heights are estimates until rows have rendered, so that takes several steps. */
 interface Goal {
@@ -29,6 +31,8 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
   const goal = useRef<Goal | "end" | undefined>("end");
   const topRow = useRef<Goal>(undefined);
   const lastScrollTop = useRef(0);
+  /** The virtualiser repeats its last scroll while it measures rows, until it gets another one. */
+  const mayReturnToRow = useRef(false);
   const timer = useRef<number>(undefined);
   const [isFollowing, setFollowing] = useState(true);
   const isWatched = useWatching(viewport, approachGoal);
@@ -84,10 +88,13 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
     const target = goal.current;
     if (!viewport.current) return;
     if (target === "end") {
+      if (mayReturnToRow.current) list.current?.scrollTo(BEYOND_END_PX);
+      mayReturnToRow.current = false;
       viewport.current.scrollTop = viewport.current.scrollHeight;
       lastScrollTop.current = viewport.current.scrollTop;
     } else if (target) {
       const index = committed.current.rows.findLastIndex(({ id }) => id === target.id);
+      mayReturnToRow.current ||= index >= 0;
       if (index < 0) setGoal(undefined);
       else list.current?.scrollToIndex(index, target);
       const element = target.shouldFocus && visibleRow(target.id);
