@@ -35,7 +35,7 @@ TIER ?= quick
 # The test programs and the process tests of `make test`, which `make verify` need not repeat.
 QUICK_TESTS := room protocol ring
 FAILOVER_TESTS := smoke::failover::
-PREVIOUS_RELEASE := 32edbe5
+PREVIOUS_RELEASE := d685c47
 # The chaos scenarios of CI. They catch most of the deliberate bugs, and need no root.
 CI_SCENARIOS := kills apps chat readers upgrade
 # Arguments of the short commands. They are not read from the environment, where NAME may be the machine's.

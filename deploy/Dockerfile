@@ -1,4 +1,4 @@
-# The image of a node, built from source in the repository's root: docker build -f deploy/Dockerfile -t roomkeeper:0.7.0 .
+# The image of a node, built from source in the repository's root: docker build -f deploy/Dockerfile -t roomkeeper:0.8.0 .
 # `make dist` runs only the last stage, with its own base and `--build-context tree=…`. docs/install.md explains the use.
 ARG BASE=debian:12-slim
 

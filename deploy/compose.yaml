@@ -3,7 +3,7 @@
 name: roomkeeper
 
 x-node: &node
-  image: roomkeeper:0.7.0
+  image: roomkeeper:0.8.0
   pull_policy: never
   # node1 creates the cluster's authority in the shared volume of --keys. If no node has data, it restores from RESTORE.
   entrypoint: >-

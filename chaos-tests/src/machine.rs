@@ -31,9 +31,9 @@ pub enum Need {
 }
 
 /// The only release that can run beside today's code.
-const PREVIOUS_RELEASE: &str = "32edbe5";
+const PREVIOUS_RELEASE: &str = "d685c47";
 /// The format of the clusters that it founds.
-pub(crate) const PREVIOUS_FORMAT: u64 = 6;
+pub(crate) const PREVIOUS_FORMAT: u64 = 7;
 
 impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

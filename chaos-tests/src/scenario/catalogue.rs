@@ -591,7 +591,7 @@ pub const SUITE: &[Scenario] = &[
     },
     Scenario {
         name: "upgrade",
-        about: "release 32edbe5 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
+        about: "the previous release is upgraded node by node, rolled back, upgraded and finished; no publish fails",
         needs: &[Need::Release],
         nodes: 3,
         disk: DiskKind::Folder,

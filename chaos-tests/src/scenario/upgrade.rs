@@ -20,7 +20,7 @@ use crate::nemesis::{Deploy, Field};
 use crate::process::log_tail;
 
 /// The newest format of today's code. The step `finish` fails if the nodes report another one.
-const NEWEST_FORMAT: u64 = 7;
+const NEWEST_FORMAT: u64 = 8;
 
 pub(super) fn steps(machine: &Machine) -> Vec<Step> {
     let upgrade = |k| Step::act("upgrade", move |field| Box::pin(restart(field, k, None)));

@@ -12,7 +12,7 @@ use std::{fmt, io};
 use serde::{Deserialize, Serialize};
 
 /// The newest format that this code reads. New clusters begin with it.
-pub const NEWEST_FORMAT: u32 = 7;
+pub const NEWEST_FORMAT: u32 = 8;
 
 /// [`NEWEST_FORMAT`] as a [`Format`].
 pub const FORMAT: Format = Format(NEWEST_FORMAT);

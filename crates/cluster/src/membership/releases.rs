@@ -11,9 +11,8 @@ use crate::peer::message::Answer;
 use crate::peer::payload::Version;
 
 /// The format of the previous release.
-pub(crate) const OLDEST_SERVED: Format = Format(6);
-/// With its commit, because its binary calls itself `0.1.0+32edbe5`.
-const PREVIOUS_RELEASE: &str = "release 0.6 (commit 32edbe5)";
+pub(crate) const OLDEST_SERVED: Format = Format(7);
+const PREVIOUS_RELEASE: &str = "release 0.7";
 
 /// The version in a node's answer to `Request::Version`. `None`: the node is silent, or still starts.
 pub(crate) fn read_version(answer: Result<bytes::Bytes, PeerError>) -> Option<Version> {
@@ -67,10 +66,10 @@ mod tests {
     fn earlier_release_is_refused_only_in_a_cluster_of_an_older_format() {
         assert_eq!(refused(&[]), None);
         assert_eq!(refused(&[(2, NEWEST_FORMAT)]), None);
-        assert_eq!(refused(&[(6, 6)]), None);
-        assert_eq!(refused(&[(5, 5)]).unwrap(), "0");
-        assert_eq!(refused(&[(5, 6)]).unwrap(), "0", "its upgrade was never finished");
+        assert_eq!(refused(&[(7, 7)]), None);
+        assert_eq!(refused(&[(6, 6)]).unwrap(), "0");
+        assert_eq!(refused(&[(6, 7)]).unwrap(), "0", "its upgrade was never finished");
         assert_eq!(refused(&[(4, NEWEST_FORMAT), (4, 5), (4, 4)]).unwrap(), "2");
-        assert_eq!(refused(&[(5, 5), (6, NEWEST_FORMAT)]), None, "the old node stops by itself");
+        assert_eq!(refused(&[(6, 6), (7, NEWEST_FORMAT)]), None, "the old node stops by itself");
     }
 }

@@ -201,6 +201,12 @@ impl Node {
         self.shared.meta.state().format() >= roomkeeper_meta::Format(7)
     }
 
+    /// Whether the cluster has format 8, as far as this node knows.
+    #[must_use]
+    pub fn has_format_8(&self) -> bool {
+        self.shared.meta.state().format() >= roomkeeper_meta::Format(8)
+    }
+
     /// The cluster's time.
     #[must_use]
     pub fn clock(&self) -> &Clock {

@@ -442,7 +442,8 @@ impl Batcher {
             Format(4) => Rules::Format4,
             Format(5) => Rules::Format5,
             Format(6) => Rules::Format6,
-            Format(7..) => Rules::Format7,
+            Format(7) => Rules::Format7,
+            Format(8..) => Rules::Format8,
         };
         let batch = Batch { time: self.stamps.next(), quotas, rules, commands };
         let unknown = |why: String| Err(ProposeError::Unknown(why));

@@ -38,7 +38,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const OPENED_AFTER_S: i64 = 3_600;
 const BACKUP: &str = "backup.tar.gz";
 /// The format of each release's cluster when today's code has opened it.
-const OPENED_FORMAT: u32 = 6;
+const OPENED_FORMAT: u32 = 7;
 const RELEASES: usize = 6;
 
 /// Nobody is suspected. Elections stay short, since every group needs one; a request that meets another one is repeated.

@@ -14,12 +14,13 @@ const V2: u8 = 2;
 const V3: u8 = 3;
 const V4: u8 = 4;
 const V5: u8 = 5;
+const V6: u8 = 6;
 
 /// An entry's bytes could not be read. The replica must stop: going on would lose what the entry says.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// A version that this node does not know: it is older than the node that wrote the entry.
-    #[error("the entry has version {0}, this node reads versions up to {V5}; upgrade it")]
+    #[error("the entry has version {0}, this node reads versions up to {V6}; upgrade it")]
     Version(u8),
     /// The bytes make no sense.
     #[error("the entry is unreadable: {0}")]
@@ -44,6 +45,7 @@ impl Batch {
             Rules::Format5 => V3,
             Rules::Format6 => V4,
             Rules::Format7 => V5,
+            Rules::Format8 => V6,
         });
         out.put_time(self.time);
         put_quotas(&mut out, &self.quotas);
@@ -78,6 +80,7 @@ impl Batch {
             Some(&V3) => Rules::Format5,
             Some(&V4) => Rules::Format6,
             Some(&V5) => Rules::Format7,
+            Some(&V6) => Rules::Format8,
             Some(&version) => return Err(CommandError::Version(version)),
             None => return Err(CommandError::Unreadable("it is empty")),
         };

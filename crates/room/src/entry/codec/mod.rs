@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! batch     version u8 = 1, 2 in format 4, 3 in format 5, 4 in format 6 │ time u64 │ quotas │ count u32 │ command …
-//!           version u8 = 5 in format 7 │ as version 4 │ digests: see `entry/digests.rs`
+//!           version u8 = 5 in format 7, 6 in format 8 │ as version 4 │ digests: see `entry/digests.rs`
 //! command    1 │ room │ from │ exclusive flag                                                     create
 //!            2 │ room │ life?                                                                delete
 //!            3 │ room │ life? │ from │ expect? │ create flag │ messages                      publish

@@ -44,6 +44,8 @@ pub enum Rules {
     Format6,
     /// The entry carries its messages' digests, and a room's rolling hash covers those instead of the data.
     Format7,
+    /// Rooms are private unless said otherwise, and blocks and leaving are rules of the cluster.
+    Format8,
 }
 
 /// One operation: a client's, or the owner's own ([`Command::Forward`], [`Command::Sweep`]).

@@ -261,6 +261,7 @@ pub(crate) fn any_batch() -> impl Strategy<Value = Batch> {
         Rules::Format5,
         Rules::Format6,
         Rules::Format7,
+        Rules::Format8,
     ]);
     (batch, rules).prop_map(|((time, quotas, commands), rules)| Batch { time, quotas, rules, commands })
 }

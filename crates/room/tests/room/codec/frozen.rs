@@ -350,6 +350,12 @@ fn entry_and_rolling_hash_of_format_7_have_these_bytes() {
 }
 
 #[test]
+fn entry_of_format_8_differs_from_format_7_in_its_version() {
+    let encode = |rules| Batch { rules, ..one_of_each().0 }.encode();
+    assert_eq!(encode(Rules::Format8), [&[6], &encode(Rules::Format7)[1..]].concat());
+}
+
+#[test]
 fn sweep_of_parts_has_these_bytes() {
     let life = LifeId { shard: ShardId(3), index: 5, ordinal: 1 };
     let due = Due { time: Timestamp(5), life, what: DueKind::Parts(MessageId([7; 16])) };

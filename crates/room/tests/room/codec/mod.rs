@@ -159,7 +159,7 @@ proptest! {
     /// One encoding per value: a row that is read at all is written again as it was.
     #[test]
     fn rows_of_any_bytes_never_panic(bytes in vec(any::<u8>(), 0..150)) {
-        for version in [&[][..], &[1], &[2], &[3], &[4], &[5], &[6]] {
+        for version in [&[][..], &[1], &[2], &[3], &[4], &[5], &[6], &[7]] {
             let value = [version, &bytes].concat();
             if let Ok(row) = decode_tell(b"key", &value) {
                 prop_assert_eq!(row.encode(), &value);
@@ -279,7 +279,7 @@ fn due_rows_that_make_no_sense_are_errors() {
 
 #[test]
 fn batch_of_a_later_version_says_so() {
-    assert_eq!(Batch::decode(Bytes::from_static(b"\x06rest")), Err(CommandError::Version(6)));
+    assert_eq!(Batch::decode(Bytes::from_static(b"\x07rest")), Err(CommandError::Version(7)));
 }
 
 /// A count is believed only as far as there are bytes for it: reserving for 2^32 commands would end the node.
