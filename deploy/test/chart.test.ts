@@ -11,6 +11,8 @@ const folder = scratchFolder();
 
 const objectOf = async (kind: string, ...values: string[]) => (await render(...values)).find((object) => object.kind === kind);
 
+const ROUTE = "httpRoute.enabled=true,httpRoute.host=chat.test,httpRoute.parentRefs[0].name=public";
+
 // `helm upgrade --reuse-values` replaces this chart's defaults with those of the installed one.
 test.each(["62b355e", "c704809", "ef52f7c", "32edbe5"])("the chart renders with the defaults of release %s", async (commit) => {
   const [released, upgraded] = [join(folder, commit), join(folder, `${commit}-upgraded`)];
@@ -20,7 +22,7 @@ test.each(["62b355e", "c704809", "ef52f7c", "32edbe5"])("the chart renders with 
   const kinds = async (...values: string[]) => (await renderChart(upgraded, ...values)).map(({ kind }) => kind);
   expect(await kinds()).toEqual((await render()).map(({ kind }) => kind));
   const options = ["ingress.enabled=true,ingress.host=chat.test", "networkPolicy.enabled=true", "monitoring.serviceMonitor=true"];
-  expect(await kinds(...options)).toEqual(expect.arrayContaining(["Ingress", "NetworkPolicy", "ServiceMonitor"]));
+  expect(await kinds(...options, ROUTE)).toEqual(expect.arrayContaining(["Ingress", "HTTPRoute", "NetworkPolicy", "ServiceMonitor"]));
 });
 
 test("the alerts are those of deploy/prometheus, with the labels that select them", async () => {
@@ -59,7 +61,41 @@ test("an operator's annotations override those of the Ingress", async () => {
   expect(metadata.annotations).toMatchObject({
     "nginx.ingress.kubernetes.io/proxy-body-size": "8m",
     "nginx.ingress.kubernetes.io/backend-protocol": "HTTPS",
+    "nginx.ingress.kubernetes.io/enable-access-log": "false",
   });
+});
+
+test("the HTTPRoute leads to the Service, and the Gateway can verify the nodes", async () => {
+  const objects = await render(ROUTE, "service.port=443");
+  const find = (kind: string, name = "chat-roomkeeper") => objects.find((object) => object.kind === kind && object.metadata.name === name);
+  expect(find("HTTPRoute").spec).toMatchObject({
+    parentRefs: [{ name: "public" }],
+    hostnames: ["chat.test"],
+    rules: [{ backendRefs: [{ name: "chat-roomkeeper", port: 443 }] }],
+  });
+  const { targetRefs, validation } = find("BackendTLSPolicy").spec;
+  expect(find("Service", targetRefs[0].name).spec.ports).toMatchObject([{ name: targetRefs[0].sectionName, port: 443 }]);
+  const args: string[] = find("StatefulSet").spec.template.spec.containers[0].args;
+  expect(args.find((arg) => arg.startsWith("--alias="))?.split(",")).toContain(validation.hostname);
+  const certificate = atob(find("Secret", "chat-roomkeeper-authority").data["tls.crt"]);
+  expect(find("ConfigMap", validation.caCertificateRefs[0].name).data).toEqual({ "ca.crt": certificate });
+
+  const policy = await objectOf("BackendTLSPolicy", ROUTE, "authority.existingSecret=ours", "httpRoute.caConfigMap=our-ca");
+  expect(policy.spec.validation.caCertificateRefs).toMatchObject([{ name: "our-ca" }]);
+});
+
+test.each([
+  ["replicas=3", "256MiB"],
+  ["resources.limits.memory=16Gi", "256MiB"],
+  ["resources.requests.memory=1.5Gi", "384MiB"],
+  ["resources.requests.memory=8G", "1907MiB"],
+  ["resources.requests.memory=4294967296", "1024MiB"],
+  ["resources.requests.memory=128Mi", "64MiB"],
+  ["settings.ROOMKEEPER_STORAGE_MEMORY=512MiB", "512MiB"],
+  ["resources=null", undefined],
+])("with %s, a node's caches get %s", async (value, expected) => {
+  const env: { name: string; value?: string }[] = (await objectOf("StatefulSet", value)).spec.template.spec.containers[0].env;
+  expect(env.find(({ name }) => name === "ROOMKEEPER_STORAGE_MEMORY")?.value).toBe(expected);
 });
 
 test("the chart renders as a subchart, for IPv6, with a service account and a pause before stopping", async () => {
@@ -92,6 +128,11 @@ test.each([
   ["replica=5", "replica"],
   ["shards=5000", "shards"],
   ["ingress.enabled=true", "ingress.host: name the host"],
+  ["httpRoute.enabled=true", "httpRoute.parentRefs: name the Gateway"],
+  [`${ROUTE},httpRoute.host=`, "httpRoute.host: name the host"],
+  [`${ROUTE},authority.existingSecret=ours`, "httpRoute.caConfigMap"],
+  ["resources.requests.memory=much", "is not a size"],
+  ["settings.ROOMKEEPER_STORAGE_MEMORY=2GB", "resources.requests.memory: request more"],
   ["settings.retain=1h", "retain"],
 ])("the chart refuses %s", async (value, cause) => {
   await expect(render(value)).rejects.toThrow(new RegExp(`Error: .*${cause}`, "s"));

@@ -62,7 +62,8 @@ service:
   port: 7700
   annotations: {}
 
-# An Ingress for that Service. It has the annotations that ingress-nginx needs for HTTPS to the nodes, WebSockets and files.
+# An Ingress for that Service. It has the annotations that ingress-nginx needs for HTTPS to the nodes, WebSockets and files. They turn
+# its access log off, because a file's link has a ticket in its query.
 ingress:
   enabled: false
   # Empty: the default class.
@@ -73,6 +74,17 @@ ingress:
   tlsSecret: ""
   # These add to the chart's annotations, or replace them.
   annotations: {}
+
+# An HTTPRoute for that Service, and a BackendTLSPolicy that has the Gateway verify the nodes. They need Gateway API 1.4 or later.
+httpRoute:
+  enabled: false
+  # Required: the Gateway and its HTTPS listener. For example:
+  #   - { name: public, namespace: gateways, sectionName: https }
+  parentRefs: []
+  # Required, such as chat.example.com.
+  host: ""
+  # Required with authority.existingSecret: a ConfigMap whose key ca.crt has the authority's certificate.
+  caConfigMap: ""
 
 # Closes the nodes' ports to other pods, except for these peers, which are written as in a NetworkPolicy's `from`.
 networkPolicy:
@@ -95,6 +107,7 @@ monitoring:
 # Adds the pod that `helm test` runs. It checks that all nodes are ready, and that the Service answers with a valid certificate.
 helmTest: false
 
+# A node's caches take a quarter of the requested memory, unless `settings` has ROOMKEEPER_STORAGE_MEMORY.
 # A CPU limit throttles a node, and its peers then take over its rooms. Near a memory limit, app workers end so that the node survives.
 resources:
   requests:

@@ -4,6 +4,7 @@
 {{- /* Here and not in values.yaml, which `helm upgrade --reuse-values` does not read. */}}
 {{- $annotations := dict
   "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS"
+  "nginx.ingress.kubernetes.io/enable-access-log" "false"
   "nginx.ingress.kubernetes.io/proxy-body-size" "0"
   "nginx.ingress.kubernetes.io/proxy-request-buffering" "off"
   "nginx.ingress.kubernetes.io/proxy-buffering" "off"

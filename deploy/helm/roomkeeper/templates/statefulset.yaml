@@ -7,6 +7,9 @@
 {{- with .Values.shards }}
 {{- $_ := set $defaults "ROOMKEEPER_CLUSTER_SHARDS" (int .) }}
 {{- end }}
+{{- with include "roomkeeper.storageMemory" . }}
+{{- $_ := set $defaults "ROOMKEEPER_STORAGE_MEMORY" . }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
