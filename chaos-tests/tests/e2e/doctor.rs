@@ -44,21 +44,3 @@ async fn frozen_node_is_named_while_it_is_frozen_and_afterwards_and_told_from_a_
     cluster.kill9(0).await.unwrap();
     until_doctor_says(&cluster, "PROBLEM: n1 is not running").await;
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn private_channel_is_noted_only_if_a_join_could_have_made_it_open() {
-    let settings = [("ROOMKEEPER_GATEWAY_GRANTED_ROOMS", "group:*")];
-    let cluster = Cluster::start_with_settings(Setup::plain(1), &settings).await.unwrap();
-    for (room, access, is_noted) in
-        [("lobby", "token", false), ("group:a", "granted", false), ("dm:a", "granted", true)]
-    {
-        let (code, said) = cluster.roomkeeper(&["room", "create", room, "--access", access]).await.unwrap();
-        assert_eq!(code, 0, "{said}");
-        let (_, said) = cluster.roomkeeper(&["doctor"]).await.unwrap();
-        assert_eq!(
-            said.contains("Note: Private channels are created under names"),
-            is_noted,
-            "{room}: {said}"
-        );
-    }
-}

@@ -13,10 +13,10 @@ use roomkeeper_cluster::NodeState;
 use roomkeeper_identity::session_over;
 use roomkeeper_owner::host::Route;
 use roomkeeper_owner::{Failure, LocalRoom, Rooms, publish_of};
-use roomkeeper_protocol::{Error, ErrorCode, Publish, PublishOk};
+use roomkeeper_protocol::{self as protocol, Error, ErrorCode, Publish, PublishOk};
 use roomkeeper_room::RoomOptions;
 use roomkeeper_sandbox::SessionPlace;
-use roomkeeper_types::{Access, AppName, MessageId, NodeId, RefusalCause, RoomName, ShardId, Timestamp, Via};
+use roomkeeper_types::{AppName, MessageId, NodeId, RefusalCause, RoomName, ShardId, Timestamp, Via};
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -150,14 +150,11 @@ impl Sessions {
 
     /// The executor adds the access that the app declares.
     fn room_options(&self, room: &RoomName) -> RoomOptions {
-        let config = self.rooms.config();
-        let defaults = RoomOptions::from(config.defaults_of(room));
-        let is_granted = config.is_granted_by_name(room);
+        let defaults = self.rooms.config().options_of_new(room, &protocol::RoomOptions::default());
         let least = |default: Option<u64>, most| Some(default.map_or(most, |default| default.min(most)));
         RoomOptions {
             retain_messages: least(defaults.retain_messages, MESSAGES_MAX),
             retain_bytes: least(defaults.retain_bytes, BYTES_MAX),
-            access: if is_granted { Access::Granted } else { Access::Token },
             ..defaults
         }
     }

@@ -8,7 +8,7 @@ use roomkeeper_types::{ReservedName, RoomName, Timestamp, UserId, Via};
 use serde::{Deserialize, Serialize};
 
 use crate::holder::{Holder, api_sender};
-use crate::{Action, Actions, Role, Scope, TokenRef};
+use crate::{Action, Actions, Role, Scope, ScopeActions, TokenRef};
 
 /// Who a client is, and what it may do. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +93,7 @@ impl Identity {
     /// The holder of the key of Centrifugo's HTTP API, which reads this room unless it is a user's own.
     #[must_use]
     pub fn of_api_reader(room: &RoomName) -> Self {
-        let scope = Scope::of_room(room, OF_API.into_iter().collect());
+        let scope = Scope::of_room(room, Actions::from_iter(OF_API));
         Self::who(api_sender(), Holder::Service, Reach::Scopes(scope.into_iter().collect()))
     }
 
@@ -238,7 +238,8 @@ impl Identity {
 
     /// Removes the scopes of other rooms.
     pub(crate) fn narrowed_to(mut self, room: &RoomName) -> Self {
-        let scope = Scope::of_room(room, self.actions(room));
+        let member = if self.is_member_only(room) { ScopeActions::MEMBER } else { ScopeActions::default() };
+        let scope = Scope::of_room(room, member.and(self.actions(room).into()));
         if let Reach::Scopes(scopes) = &mut self.reach {
             *scopes = scope.into_iter().collect();
         }
@@ -314,6 +315,33 @@ impl Identity {
         (self.reach != Reach::Shared || room.user().is_some()) && self.allows(Action::Manage, room)
     }
 
+    /// Whether it needs a grant even if the room is open: a scope with `member` matches the room, and it lacks `manage` there.
+    #[must_use]
+    pub fn is_member_only(&self, room: &RoomName) -> bool {
+        room.user().is_none()
+            && !room.is_audit()
+            && self.member_scopes().any(|scope| scope.rooms.matches(room))
+            && !self.allows(Action::Manage, room)
+    }
+
+    /// Whether any of its scopes has `member`.
+    #[must_use]
+    pub fn has_member_scope(&self) -> bool {
+        self.member_scopes().next().is_some()
+    }
+
+    fn member_scopes(&self) -> impl Iterator<Item = &Scope> {
+        let scopes: &[Scope] = if let Reach::Scopes(scopes) = &self.reach { scopes } else { &[] };
+        scopes.iter().filter(|scope| scope.actions.has_member())
+    }
+
+    /// Whether it is an application's backend in this shared room: its token has `manage` there, and no role.
+    #[must_use]
+    pub fn is_backend(&self, room: &RoomName) -> bool {
+        let is_token = matches!(self.reach, Reach::Scopes(_)) && self.holder == Holder::User;
+        is_token && self.role.is_none() && room.user().is_none() && self.allows(Action::Manage, room)
+    }
+
     /// Whether it has `manage` in any room besides its user's own.
     #[must_use]
     pub fn manages_shared_rooms(&self) -> bool {
@@ -369,7 +397,7 @@ impl Identity {
             (Reach::Scopes(scopes), None) => {
                 let granting =
                     scopes.iter().rev().skip(last_scopes).filter(|scope| scope.rooms.matches(room));
-                granting.fold(Actions::NONE, |granted, scope| granted.and(scope.actions))
+                granting.fold(Actions::NONE, |granted, scope| granted.and(scope.actions.allowed()))
             }
         }
     }

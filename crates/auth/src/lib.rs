@@ -63,7 +63,7 @@ pub use revocation::{Keeping, Revocation, RevocationError, Revocations, Subject,
 pub use role::{Role, UnknownRole};
 pub use roomkeeper_types::{Action, Actions};
 pub use rule::{RuleConfig, Texts};
-pub use scope::Scope;
+pub use scope::{Scope, ScopeActions, UnknownScopeAction};
 pub use session::{Sealed, SessionGrant, SessionKey, SessionTokenError, is_session_token};
 pub use ticket::Ticket;
 pub use verifier::{Invalid, SameId, Unverified, Verifier};

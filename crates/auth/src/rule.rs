@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
 use crate::pattern::is_like;
-use crate::{Action, Actions, Role, RoomPattern, Scope};
+use crate::{Role, RoomPattern, Scope, ScopeActions};
 
 /// Patterns of rooms that the rules may grant one token. Nodes tell each other of each of them with every request that they
 /// relay.
@@ -64,7 +64,7 @@ impl<'de> Deserialize<'de> for Texts {
 pub(crate) struct Rule {
     when: BTreeMap<String, Texts>,
     rooms: Vec<Template>,
-    actions: Actions,
+    actions: ScopeActions,
     pub(crate) role: Option<Role>,
 }
 
@@ -81,12 +81,8 @@ impl Rule {
         if rooms.0.is_empty() != actions.0.is_empty() || (rooms.0.is_empty() && cluster_role.is_none()) {
             return Err("expected rooms with actions, or a cluster_role".to_owned());
         }
-        let action = |name: &String| match name.as_str() {
-            "all" => Ok(Actions::ALL),
-            name => match name.parse::<Action>() {
-                Ok(action) => Ok([action].into_iter().collect()),
-                Err(error) => Err(format!("actions: \"{name}\": {error}, or all")),
-            },
+        let action = |name: &String| {
+            name.parse::<ScopeActions>().map_err(|error| format!("actions: \"{name}\": {error}"))
         };
         let role = cluster_role.as_ref().map(|name| match name.parse() {
             Ok(role) => Ok(role),
@@ -95,11 +91,7 @@ impl Rule {
         Ok(Self {
             when: when.clone(),
             rooms: rooms.0.iter().map(|text| Template::read(text)).collect::<Result<_, _>>()?,
-            actions: actions
-                .0
-                .iter()
-                .map(action)
-                .try_fold(Actions::NONE, |all, one| Ok::<_, String>(all.and(one?)))?,
+            actions: actions.0.iter().map(action).collect::<Result<_, _>>()?,
             role: role.transpose()?,
         })
     }

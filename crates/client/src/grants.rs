@@ -28,8 +28,9 @@ use crate::{Client, Error, Event, LogItem, RoomInfo, SubscribeOptions};
 pub struct NewRoom {
     /// Retention, presence and proofs.
     pub options: RoomOptions,
-    /// Fixed for the room's life. The cluster or the room's app may make the room granted anyway.
-    pub access: Access,
+    /// Fixed for the room's life. The cluster or the room's app may make the room granted anyway. `None`: granted if the token has `manage`
+    /// and no role, as a backend's does, and open otherwise.
+    pub access: Option<Access>,
     /// Where to put it; `None`: by its name's hash.
     pub placement: Option<Placement>,
     /// Its description: the text of a JSON object of at most 4,096 bytes. By convention it has `title` and `picture`.
@@ -45,7 +46,13 @@ impl NewRoom {
     /// A room that only users with a grant can use. Its creator gets all actions.
     #[must_use]
     pub fn granted() -> Self {
-        Self { access: Access::Granted, ..Self::default() }
+        Self { access: Some(Access::Granted), ..Self::default() }
+    }
+
+    /// A room that every token can use whose scopes name it, except with the action `member`.
+    #[must_use]
+    pub fn open() -> Self {
+        Self { access: Some(Access::Token), ..Self::default() }
     }
 
     /// A granted room in which these users have [`Actions::MEMBER`].
@@ -62,8 +69,7 @@ impl NewRoom {
     }
 
     pub(crate) fn into_create(self) -> Create {
-        // Older servers refuse the option, even with its default value.
-        let access = Some(self.access).filter(|access| *access != Access::Token);
+        let access = if self.members.is_some() { Some(Access::Granted) } else { self.access };
         let options = current::RoomOptions { access, ..self.options.into() };
         let conversation =
             Box::new(Conversation { meta: self.meta, receipts: self.receipts, members: self.members });

@@ -28,6 +28,9 @@ pub struct Imported {
     pub life: LifeId,
     /// The messages of the export. The room's retention may trim some at once.
     pub messages: u64,
+    /// The access and the limits of retention that the cluster's settings have given it in place of the export's.
+    #[serde(default)]
+    pub changed_options: roomkeeper_protocol::RoomOptions,
     /// Whether the removals since the export were applied. False only while a node runs an earlier release.
     #[serde(default)]
     pub kept_removals: bool,

@@ -168,7 +168,8 @@ struct Options {
     #[serde(skip_serializing_if = "Option::is_none")]
     max_members: Option<u32>,
     proofs: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
+    /// Releases before 0.8 left out `token`.
+    #[serde(default)]
     access: Access,
 }
 

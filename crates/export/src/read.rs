@@ -209,6 +209,9 @@ impl Reader {
                 self.lineage = line.lineage()?;
                 // From version 2 on, nodes always write a lineage.
                 self.is_generated = line.version > 1 && self.lineage.is_empty();
+                if self.is_generated {
+                    check_access(text)?;
+                }
                 self.as_of.clone_from(&line.as_of);
                 self.room = line.room.parse().ok();
                 let (next, header) = (line.next, line.into_header());
@@ -250,6 +253,18 @@ impl Reader {
                 Ok(Some(Part::Record(record)))
             }
         }
+    }
+}
+
+/// A generated file must state its access, because a forgotten one would open a conversation to every user.
+fn check_access(header: &[u8]) -> Result<(), String> {
+    let header: serde_json::Value = serde_json::from_slice(header).map_err(|error| error.to_string())?;
+    match header.pointer("/export/options/access") {
+        Some(_) => Ok(()),
+        None => Err(
+            r#"options.access: expected "granted" for a private room, or "token" for one that is open to every token that names it"#
+                .to_owned(),
+        ),
     }
 }
 

@@ -37,6 +37,16 @@ pub trait KeyFollower: fmt::Debug + Send + Sync {
     fn catch_up(&self) -> BoxFuture<'_, ()>;
 }
 
+/// Tells whether every node of the cluster knows the action `member`.
+#[derive(Clone)]
+struct KnowsMember(Arc<dyn Fn() -> bool + Send + Sync>);
+
+impl fmt::Debug for KnowsMember {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("KnowsMember").field(&self.0()).finish()
+    }
+}
+
 /// How clients of a node prove who they are, and how the cluster's nodes vouch for them to each other.
 #[derive(Debug, Clone)]
 pub struct Access {
@@ -49,6 +59,7 @@ pub struct Access {
     /// What replaces the key of `vouching` for the tokens of sessions, oldest first.
     session_secrets: watch::Receiver<Arc<Vec<SessionSecret>>>,
     revocations: watch::Receiver<Arc<Revocations>>,
+    knows_member: KnowsMember,
     refusals: Arc<Refusals>,
 }
 
@@ -66,6 +77,7 @@ impl Access {
             clock: Clock::default(),
             session_secrets: watch::channel(Arc::default()).1,
             revocations: watch::channel(Arc::default()).1,
+            knows_member: KnowsMember(Arc::new(|| true)),
             refusals: Arc::default(),
         }
     }
@@ -101,6 +113,21 @@ impl Access {
         session_secrets: watch::Receiver<Arc<Vec<SessionSecret>>>,
     ) -> Self {
         Self { clock, revocations, session_secrets, ..self }
+    }
+
+    /// Refuses tokens with the action `member` while `has_format_8` says no. A node of release 0.7 ignores that action, so it would let
+    /// the token's other actions into open rooms.
+    #[must_use]
+    pub fn with_format(self, has_format_8: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        Self { knows_member: KnowsMember(Arc::new(has_format_8)), ..self }
+    }
+
+    fn check_format(&self, identity: &Identity) -> Result<(), Error> {
+        if identity.has_member_scope() && !self.knows_member.0() {
+            let text = "the token has the action member, which works once an operator has run `roomkeeper upgrade finish`";
+            return Err(Error::new(ErrorCode::Unavailable, text));
+        }
+        Ok(())
     }
 
     /// Changes whenever tokens are revoked.
@@ -249,7 +276,7 @@ impl Access {
     /// # Errors
     /// Of a session's token as [`Access::open_session`], and `gone` if it has expired. `unauthorized`: the token is not valid. The reason
     /// is only logged, unless it is a mistake of the token's issuer, or it was revoked. `unavailable`: its provider's keys cannot be
-    /// fetched.
+    /// fetched, or it has `member` and the cluster's upgrade is not finished.
     pub fn by_token(&self, token: &str, from: Option<IpAddr>) -> Result<Identity, Error> {
         if is_session_token(token) {
             let identity = self.open_session(token)?.identity();
@@ -263,6 +290,7 @@ impl Access {
             false => Ok(identity),
         });
         let identity = identity.map_err(|Invalid(why)| self.refusal(token, why, from))?;
+        self.check_format(&identity)?;
         Ok(if sabotage::is(Bug::TokenLivesOn) { identity.without_end() } else { identity })
     }
 
@@ -284,7 +312,10 @@ impl Access {
             None => CentrifugeToken::believe(token, self.now()),
         };
         match verified {
-            Ok(token) => Ok(self.is_valid(&token.identity).then_some(token)),
+            Ok(token) => {
+                self.check_format(&token.identity)?;
+                Ok(self.is_valid(&token.identity).then_some(token))
+            }
             Err(Unverified::Expired) => Ok(None),
             Err(why) => {
                 let refusal = self.refusal(token, why, None);

@@ -8,7 +8,7 @@ use roomkeeper_auth::RoomPattern;
 use roomkeeper_protocol as protocol;
 use roomkeeper_protocol::Limits;
 use roomkeeper_room::RoomOptions;
-use roomkeeper_types::{Access, RoomName};
+use roomkeeper_types::Access;
 use serde::{Deserialize, Serialize};
 
 use crate::files::FileSettings;
@@ -21,7 +21,7 @@ pub struct GatewayConfig {
     pub auto_create: bool,
     /// New rooms whose names match one of these patterns have the access `granted`.
     pub granted_rooms: Vec<RoomPattern>,
-    /// The retention of new rooms, by name. The first rule that matches applies.
+    /// The retention of new rooms, by name. The first rule that matches applies. Users' own rooms match only rules that start with `~`.
     pub retention: Vec<RetentionRule>,
     /// What is refused as too large.
     pub limits: Limits,
@@ -92,7 +92,8 @@ pub struct GatewayConfig {
     /// How long the record of what operators do is kept. Set when the first act is recorded.
     #[serde(with = "humantime_serde")]
     pub audit_retain: Duration,
-    /// What a room is created with where its creator names no other option, or it creates itself.
+    /// What a room is created with where its creator names no other option, or it creates itself. Its retention does not reach users'
+    /// own rooms.
     pub room_defaults: RoomDefaults,
     /// How much clients may ask for.
     pub rates: RateLimits,
@@ -253,19 +254,6 @@ impl GatewayConfig {
         self.retention.iter().try_for_each(RetentionRule::validate)?;
         self.room_defaults.validate()
     }
-
-    /// The options of a new room of this name, unless its creator names others.
-    #[must_use]
-    pub fn defaults_of(&self, room: &RoomName) -> RoomDefaults {
-        let rule = self.retention.iter().find(|rule| rule.rooms.matches(room));
-        rule.map_or(self.room_defaults, |rule| rule.over(self.room_defaults))
-    }
-
-    /// Whether `granted_rooms` lists this name.
-    #[must_use]
-    pub fn is_granted_by_name(&self, room: &RoomName) -> bool {
-        self.granted_rooms.iter().any(|pattern| pattern.matches(room))
-    }
 }
 
 /// Whether the text is `*`, `null` (the origin of a local file) or a URL without a path.
@@ -387,7 +375,7 @@ pub struct RetentionRule {
 }
 
 impl RetentionRule {
-    fn over(&self, defaults: RoomDefaults) -> RoomDefaults {
+    pub(crate) fn over(&self, defaults: RoomDefaults) -> RoomDefaults {
         RoomDefaults {
             retain: self.retain.or(defaults.retain),
             retain_messages: self.retain_messages.or(defaults.retain_messages),
@@ -478,20 +466,9 @@ mod tests {
     }
 
     #[test]
-    fn first_matching_retention_rule_overrides_the_limits_that_it_names() {
-        let with_rules = |rules| GatewayConfig {
-            retention: serde_json::from_str(rules).unwrap(),
-            room_defaults: DEFAULTS,
-            ..GatewayConfig::default()
-        };
-        let config = with_rules(
-            r#"[{ "rooms": "chat:vip*", "retain": "5m" }, { "rooms": "chat:*", "retain_messages": 2 }]"#,
-        );
-        let of = |room: &str| config.defaults_of(&room.parse().unwrap());
-        assert_eq!(of("chat:vip1"), RoomDefaults { retain: Some(Duration::from_secs(300)), ..DEFAULTS });
-        assert_eq!(of("chat:a"), RoomDefaults { retain_messages: Some(2), ..DEFAULTS });
-        assert_eq!(of("news"), DEFAULTS);
-        let error = with_rules(r#"[{ "rooms": "a*", "retain_bytes": 0 }]"#).validate().unwrap_err();
+    fn rule_that_would_keep_nothing_is_refused_by_its_pattern() {
+        let retention = serde_json::from_str(r#"[{ "rooms": "a*", "retain_bytes": 0 }]"#).unwrap();
+        let error = GatewayConfig { retention, ..GatewayConfig::default() }.validate().unwrap_err();
         assert!(error.to_string().starts_with("retention: retain_bytes of a*"), "{error}");
     }
 

@@ -188,6 +188,24 @@ pub fn no_grant(action: Action) -> Error {
     refused(&Refusal::NoGrant(action))
 }
 
+/// The room is open, and the token has the action `member` for it.
+pub(crate) fn members_only(action: Action) -> Error {
+    let message = format!(
+        "no grant: the room is open, and a token with the action member works only in rooms with grants; for an open room, sign \
+         {action} in place of member"
+    );
+    Error { message, ..no_grant(action) }
+}
+
+/// A backend has joined, published to or uploaded to a missing room.
+pub(crate) fn not_created_by_backend(room: &RoomName) -> Error {
+    let text = format!(
+        "room {room} does not exist, and a token with manage creates none by using it: create it first, with members, or with the \
+         access \"token\" for an open room"
+    );
+    Error::new(ErrorCode::NotFound, text)
+}
+
 /// The app is not deployed.
 pub fn no_app(app: &AppName) -> Error {
     Error::new(ErrorCode::NotFound, format!("app {app} is not deployed here: check its name"))

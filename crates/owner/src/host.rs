@@ -87,6 +87,11 @@ pub trait Host: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Whether the cluster has format 8, as far as this node knows.
+    fn has_format_8(&self) -> bool {
+        true
+    }
+
     /// How long a room that a client deletes now stays in the trash. `None`: its rows are deleted at once.
     fn keep_deleted_ms(&self) -> Option<u64> {
         None
@@ -342,6 +347,10 @@ impl Host for cluster::Node {
         let records = self.records().borrow().clone();
         let erasures = records.iter().filter(|((table, _), _)| *table == cluster::RecordTable::Erasures);
         erasures.map(|(_, record)| record.clone()).collect()
+    }
+
+    fn has_format_8(&self) -> bool {
+        self.has_format_8()
     }
 
     fn keep_deleted_ms(&self) -> Option<u64> {

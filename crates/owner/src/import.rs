@@ -10,7 +10,8 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use roomkeeper_auth::Identity;
 use roomkeeper_export::{Part, Reader};
-use roomkeeper_protocol::{Cause, Error, ErrorCode};
+use roomkeeper_protocol::{self as protocol, Cause, Error, ErrorCode};
+use roomkeeper_room::RoomOptions;
 use roomkeeper_room::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
 use roomkeeper_types::{LifeId, RoomName};
 use serde::Serialize;
@@ -40,6 +41,8 @@ pub struct Import {
     pub replace: bool,
     /// `None`: the saved grants for a copy under a new name, and otherwise the current ones.
     pub grants: Option<GrantSource>,
+    /// Whether the room returns from the trash. Then it keeps its retention, because no other copy has what a new one would trim.
+    pub is_undelete: bool,
     /// Who asks, for the audit log.
     pub identity: Identity,
     /// From which address.
@@ -52,6 +55,8 @@ pub struct Imported {
     pub(crate) room: RoomName,
     pub(crate) life: LifeId,
     pub(crate) messages: u64,
+    /// The options that the cluster has given it in place of the export's.
+    changed_options: protocol::RoomOptions,
     kept_removals: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     unsorted_line: Option<usize>,
@@ -104,10 +109,12 @@ impl Import {
         let Part::Header(header) = next_part(&mut reader, input).await? else {
             return Err(Error::new(ErrorCode::Internal, "the export has no header"));
         };
+        let exported = header.options;
         let header = self.adapt(header).await?;
+        let changed_options = changes(exported, header.options);
         let removals = Removals::open(self, &reader, &header).await?;
         let life = self.step(Step::Begin { header, replace: self.replace }, &[]).await?;
-        let imported = self.complete(life, removals, &mut reader, input).await;
+        let imported = self.complete((life, changed_options), removals, &mut reader, input).await;
         if imported.is_err()
             && let Err(error) = self.step(Step::Abort(life), &[]).await
         {
@@ -116,7 +123,7 @@ impl Import {
         imported
     }
 
-    /// Checks that this cluster can serve the room.
+    /// Checks that this cluster can serve the room, and gives it the options of a new room that asks for those of the export.
     async fn adapt(&self, mut header: Header) -> Result<Header, Error> {
         if header.options.proofs {
             check_proofs_enabled(&self.rooms).await?;
@@ -127,12 +134,18 @@ impl Import {
             let deployed = self.rooms.host.apps().borrow().get(app).map(|release| release.version);
             *version = deployed.ok_or_else(|| errors::no_app(app))?.min(*version);
         }
+        let app = header.app.as_ref().map(|(app, _)| app);
+        let options = self.rooms.options_of_new(&self.room, &asking_for(header.options), app).await?;
+        header.options = match self.is_undelete {
+            true => RoomOptions { access: options.access, ..header.options },
+            false => RoomOptions { max_members: header.options.max_members, ..options },
+        };
         Ok(header)
     }
 
     async fn complete(
         &self,
-        life: LifeId,
+        (life, changed_options): (LifeId, protocol::RoomOptions),
         mut removals: Removals<'_>,
         reader: &mut Reader,
         input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
@@ -179,6 +192,7 @@ impl Import {
             room: self.room.clone(),
             life,
             messages,
+            changed_options,
             kept_removals: true,
             unsorted_line: reader.unsorted_line(),
         })
@@ -267,6 +281,32 @@ impl Import {
         self.rooms
             .audit
             .record(Act { request, status, note: Some(format!("messages: {messages}")), ..act }, true);
+    }
+}
+
+fn asking_for(options: RoomOptions) -> protocol::RoomOptions {
+    let RoomOptions { access, retain_ms, retain_messages, retain_bytes, presence, max_members, proofs } =
+        options;
+    protocol::RoomOptions {
+        access: Some(access),
+        retain_ms,
+        retain_messages,
+        retain_bytes,
+        presence: Some(presence),
+        max_members,
+        proofs: Some(proofs),
+    }
+}
+
+/// The access and the limits of retention that `new` has in place of those of `old`.
+fn changes(old: RoomOptions, new: RoomOptions) -> protocol::RoomOptions {
+    let changed = |old: Option<u64>, new: Option<u64>| new.filter(|_| new != old);
+    protocol::RoomOptions {
+        access: (new.access != old.access).then_some(new.access),
+        retain_ms: changed(old.retain_ms, new.retain_ms),
+        retain_messages: changed(old.retain_messages, new.retain_messages),
+        retain_bytes: changed(old.retain_bytes, new.retain_bytes),
+        ..protocol::RoomOptions::default()
     }
 }
 

@@ -43,6 +43,7 @@ pub mod host;
 pub mod limits;
 pub mod metrics;
 pub mod mirror_wire;
+mod new_room;
 pub mod order;
 pub mod probes;
 pub mod router;

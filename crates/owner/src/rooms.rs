@@ -70,8 +70,6 @@ pub struct Rooms {
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
-    /// The last private channel that was created here while a join could have made it an open room.
-    pub(crate) unreserved_channel: ArcSwapOption<RoomName>,
     file_store: ArcSwapOption<FileStore>,
     lacks_file_store: AtomicBool,
 }
@@ -87,7 +85,9 @@ impl Rooms {
         reads: Reads,
     ) -> Arc<Self> {
         let node = host.identity().node;
-        let access = Arc::new(access.in_cluster(host.clock(), host.revocations(), host.session_secrets()));
+        let access = access.in_cluster(host.clock(), host.revocations(), host.session_secrets());
+        let cluster = host.clone();
+        let access = Arc::new(access.with_format(move || cluster.has_format_8()));
         let metrics = Metrics::new(node, hub.counts.clone());
         let own_connections = || Connections::new(ConnectionLimits::for_clients(config.max_connections));
         let connections = host.connections().unwrap_or_else(own_connections);
@@ -128,7 +128,6 @@ impl Rooms {
             hub,
             apps,
             imports: Semaphore::new(IMPORTS_MAX),
-            unreserved_channel: ArcSwapOption::empty(),
             file_store: ArcSwapOption::empty(),
             lacks_file_store: AtomicBool::new(false),
         })
@@ -200,17 +199,6 @@ impl Rooms {
     /// The current settings of the section `gateway`.
     pub fn config(&self) -> Guard<Arc<GatewayConfig>> {
         self.config.load()
-    }
-
-    /// Whether a join could create an open room of this name. An app decides the access of its own rooms.
-    pub(crate) fn is_unreserved(&self, room: &RoomName) -> bool {
-        let config = self.config();
-        config.auto_create && !config.is_granted_by_name(room) && self.apps.named_by(room).is_none()
-    }
-
-    /// Whether this node has created a private channel since its start whose name the settings still do not reserve for one.
-    pub fn has_unreserved_channel(&self) -> bool {
-        self.unreserved_channel.load_full().is_some_and(|room| self.is_unreserved(&room))
     }
 
     /// The limits for a frame or a request's body. A relaying node has checked them against its own `max_frame`, which may be higher

@@ -18,6 +18,9 @@ pub struct Reader {
     pub user: UserId,
     token: Actions,
     is_exempt: bool,
+    /// See [`Identity::is_member_only`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_member_only: bool,
 }
 
 impl Reader {
@@ -27,6 +30,7 @@ impl Reader {
             user: identity.user().clone(),
             token: identity.actions(room),
             is_exempt: identity.is_exempt(room),
+            is_member_only: identity.is_member_only(room),
         }
     }
 
@@ -38,12 +42,12 @@ impl Reader {
         }
         let actions = identity.actions(room);
         let token = if actions.has(Action::Manage) { actions } else { Actions::NONE };
-        Self { user: user.clone(), token, is_exempt: false }
+        Self { user: user.clone(), token, is_exempt: false, is_member_only: false }
     }
 
     /// A user whom only the grant restricts.
     pub(crate) fn member(user: UserId) -> Self {
-        Self { user, token: Actions::ALL, is_exempt: false }
+        Self { user, token: Actions::ALL, is_exempt: false, is_member_only: false }
     }
 
     /// Whether the token allows nothing in the room.
@@ -54,7 +58,7 @@ impl Reader {
     /// Whether it needs a grant in a room with this access.
     #[must_use]
     pub fn needs_grant(&self, access: Access) -> bool {
-        Authority::exempt_if(self.is_exempt).needs_grant(access)
+        self.is_member_only || Authority::exempt_if(self.is_exempt).needs_grant(access)
     }
 
     /// What it may see of a life in these rows. Reads one row if it needs a grant.

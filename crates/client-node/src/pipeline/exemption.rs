@@ -15,6 +15,8 @@ use crate::client::Client;
 pub(super) struct Exemption {
     /// Whether the client may receive the room without a check of its grant.
     was_exempt: AtomicBool,
+    /// Whether it may if the room is open.
+    had_open_rooms: AtomicBool,
     is_due: AtomicBool,
 }
 
@@ -22,9 +24,11 @@ impl Exemption {
     /// Called for each new token, which a join under way may see, and before each join and watch. Returns whether a check has just
     /// become due.
     pub(super) fn note_token(&self, client: &Client, room: &RoomName) -> bool {
-        let is_exempt = client.identity().is_exempt(room);
-        let is_lost = self.was_exempt.fetch_or(is_exempt, Ordering::AcqRel) && !is_exempt;
-        is_lost && !self.is_due.swap(true, Ordering::AcqRel)
+        let identity = client.identity();
+        let note = |had: &AtomicBool, has: bool| had.fetch_or(has, Ordering::AcqRel) && !has;
+        let has_lost_exemption = note(&self.was_exempt, identity.is_exempt(room));
+        let has_lost_open_rooms = note(&self.had_open_rooms, !identity.is_member_only(room));
+        (has_lost_exemption || has_lost_open_rooms) && !self.is_due.swap(true, Ordering::AcqRel)
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -33,11 +37,12 @@ impl Exemption {
 }
 
 impl Pipeline {
-    /// Makes such a client join again, so that its grant is checked, unless the room has no grants.
+    /// Makes such a client join again, so that its grant is checked, unless the room has no grants or it was checked before.
     pub(super) async fn recheck_exemption(&mut self) {
         self.exemption.is_due.store(false, Ordering::Release);
         // Even a client that is exempt again has to join: it may have missed pushes meanwhile.
-        self.exemption.was_exempt.store(false, Ordering::Release);
+        let was_exempt = self.exemption.was_exempt.swap(false, Ordering::AcqRel);
+        self.exemption.had_open_rooms.store(false, Ordering::Release);
         self.exemption.note_token(&self.client, &self.room);
         if !self.receives_from_upstream() {
             return;
@@ -45,9 +50,9 @@ impl Pipeline {
         let room = RoomRef { room: None, life: self.life() };
         let ask = Command::Grants(Grants { room, after: None, limit: Some(1) });
         let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
-        // A room with grants lists the client's own, or refuses it.
+        // A room with grants lists the client's own, or refuses it. An open room refuses a token with `member`.
         match self.call(ask, deadline).await {
-            Ok(Reply::Grants(page)) if page.grants.is_empty() => {}
+            Ok(Reply::Grants(page)) if page.grants.is_empty() || !was_exempt => {}
             _ if self.client.is_bound => {
                 self.client.end(CloseCode::Moved, "the new token needs a grant: join again")
             }

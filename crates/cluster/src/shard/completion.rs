@@ -16,6 +16,13 @@ pub struct Sequence {
     has_failed: Arc<AtomicBool>,
 }
 
+impl Sequence {
+    /// Keeps later commands from being proposed.
+    pub fn fail(&self) {
+        self.has_failed.store(true, Ordering::Release);
+    }
+}
+
 /// Receives a command's outcome exactly once, and never on the caller's stack before `submit` has returned.
 pub struct Completion {
     report: Box<dyn FnOnce(Result<Outcome, SubmitError>) + Send>,
@@ -96,7 +103,7 @@ impl Completion {
     /// Keeps later commands of its sequence from being proposed.
     pub(crate) fn fail_sequence(&self) {
         if let Some(sequence) = &self.sequence {
-            sequence.has_failed.store(true, Ordering::Release);
+            sequence.fail();
         }
     }
 }

@@ -327,8 +327,7 @@ async fn local_copy(edge: &Edge, reader: &Identity, room: &RoomName) -> Result<R
     let info = info.map_err(|error| errors::unreadable(&error))?;
     let info = info.ok_or_else(|| missing("does not have the room in its replica"))?;
     // The hash covers messages that a grant may hide, and this copy may not have heard of a revocation.
-    if info.options.access == Access::Granted
-        && !reader.is_exempt(room)
+    if roomkeeper_owner::Reader::new(reader, room).needs_grant(info.options.access)
         && edge.rooms.access().is_token_needed()
     {
         let text = "the replicas of a room with grants are shown only to a token with manage";

@@ -87,7 +87,15 @@ pub(crate) async fn import(
     let importing = edge.rooms.spawn_for_client(async move {
         let imported = match allowed {
             Ok((identity, ImportQuery { replace, grants })) => {
-                let import = Import { rooms: rooms.clone(), room, replace, grants, identity, from };
+                let import = Import {
+                    rooms: rooms.clone(),
+                    room,
+                    replace,
+                    grants,
+                    is_undelete: false,
+                    identity,
+                    from,
+                };
                 import.run(&mut stream::try_unfold(&mut body, next_chunk).boxed()).await
             }
             Err(error) => Err(error),

@@ -127,7 +127,6 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     }
     findings.extend(backups::schedule(&all, all.len() == examination.nodes.len()));
     findings.extend(backups::unencrypted(&all));
-    findings.extend(exposure::unreserved_names(&all));
     findings.extend(shards::outgrown(&all));
     findings.extend(jobs(&all));
     findings.extend(requests::slow_checks(&all));

@@ -3,7 +3,7 @@
 use roomkeeper_text::duration_text;
 use roomkeeper_types::NodeId;
 
-use super::diagnose::{Finding, Reports, Topic};
+use super::diagnose::{Finding, Topic};
 use super::report::Report;
 
 /// A jump of the clock that no other node has confirmed. A jump ahead is only a note, because a long downtime looks the same.
@@ -24,15 +24,4 @@ pub(super) fn clock_jump(node: NodeId, report: &Report) -> Option<Finding> {
     );
     let finding = Finding::problem(Topic::Clock, &[node], text, advice);
     Some(if is_ahead { finding.into_note() } else { finding })
-}
-
-/// A note, because no user's token may have `create` for those names.
-pub(super) fn unreserved_names(reports: &Reports) -> Option<Finding> {
-    let affected: Vec<NodeId> =
-        reports.iter().filter(|(_, it)| it.has_unreserved_channel).map(|(node, _)| *node).collect();
-    let text = "Private channels are created under names that gateway.granted_rooms does not list. A join or publish that comes \
-                first, by a token with the action create, makes such a room open for good.";
-    let advice = "Add their pattern, such as \"group:*\", to gateway.granted_rooms on all nodes, or turn gateway.auto_create off.";
-    (!affected.is_empty())
-        .then(|| Finding::problem(Topic::Settings, &affected, text.to_owned(), advice).into_note())
 }

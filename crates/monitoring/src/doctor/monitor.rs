@@ -164,7 +164,6 @@ impl Monitor {
             links: counts.round_trips.iter().map(Link::from).collect(),
             clock_ahead_ms: counts.clock_ahead_seconds * 1_000.0,
             clock_jump_ms: (counts.clock_jump_seconds * 1_000.0) as i64,
-            has_unreserved_channel: self.rooms.has_unreserved_channel(),
             certificate_left_s: expires
                 .map(|at| at.duration_since(SystemTime::now()).unwrap_or_default().as_secs()),
             disk_size_bytes: counts.disk.size,

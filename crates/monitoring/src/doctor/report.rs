@@ -103,8 +103,6 @@ pub struct Report {
     pub clock_ahead_ms: f64,
     /// How far its clock has jumped in the last ten minutes, unless another node has confirmed that; negative for a jump back.
     pub clock_jump_ms: i64,
-    /// Whether it has created a private channel that an earlier join would have made an open room.
-    pub has_unreserved_channel: bool,
     /// The time until the first of its certificates, their intermediates or their authorities expires.
     pub certificate_left_s: Option<u64>,
     /// The size of its disk.

@@ -1,9 +1,7 @@
 //! Creates a room: on request, or when a client joins or publishes to a missing one.
 
-use std::sync::Arc;
-
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_protocol::{Conversation, Create, CreateOk, Error, Publish};
+use roomkeeper_protocol::{self as protocol, Conversation, Create, CreateOk, Error, Publish};
 use roomkeeper_room::read::RoomInfo;
 use roomkeeper_room::{
     Command, Create as CreateEntry, CreateConversation, Outcome, RoomOptions, is_notice_room,
@@ -13,12 +11,8 @@ use roomkeeper_types::{Access, AppName, ItemKind, LifeId, MessageId, RoomName, V
 use super::LocalRoom;
 use super::proofs::check_proofs_enabled;
 use super::write::unexpected;
-use crate::audit;
 use crate::errors;
 use crate::rooms::Rooms;
-
-/// Notices that a user's room of notices keeps. A reader that missed some lists its rooms again.
-const NOTICES_KEPT: u64 = 100;
 
 impl LocalRoom {
     /// Creates the room, with its description and its first members.
@@ -30,9 +24,9 @@ impl LocalRoom {
         if let Some(app) = &create.app {
             check_app(&self.rooms, &self.name, app)?;
         }
-        let mut options = self.rooms.config().defaults_of(&self.name).with(&create.options);
-        let asked = create.access().unwrap_or(options.access);
-        options.access = self.access_of_new(asked, create.app.as_ref()).await?;
+        let access = self.access_asked_by(identity, create.access(), create.app.as_ref());
+        let asked = protocol::RoomOptions { access, ..create.options };
+        let options = self.rooms.options_of_new(&self.name, &asked, create.app.as_ref()).await?;
         if options.proofs {
             check_proofs_enabled(&self.rooms).await?;
         }
@@ -69,6 +63,7 @@ impl LocalRoom {
         }
         (self.rooms.config().auto_create || self.name.is_audit())
             && identity.allows(Action::Create, &self.name)
+            && !self.is_backend(identity)
             && (identity.via() == Via::Client || self.rooms.apps.named_by(&self.name).is_some())
     }
 
@@ -77,17 +72,39 @@ impl LocalRoom {
         options.access == Access::Token || identity.may_configure(&self.name)
     }
 
-    /// The options of a room that creates itself.
-    fn own_options(&self) -> RoomOptions {
-        match self.name.is_audit() {
-            true => audit::room_options(&self.rooms.config()),
-            false if is_notice_room(&self.name) => {
-                RoomOptions { retain_messages: Some(NOTICES_KEPT), presence: false, ..RoomOptions::default() }
-            }
-            false => RoomOptions {
-                access: self.access_by_name(),
-                ..self.rooms.config().defaults_of(&self.name).into()
-            },
+    /// Whether the client is a backend, which makes no open room unless it says so. An app decides the access of its own rooms.
+    pub(super) fn is_backend(&self, identity: &Identity) -> bool {
+        identity.is_backend(&self.name) && self.rooms.apps.named_by(&self.name).is_none()
+    }
+
+    /// The access that a client asks for, by its request and its token.
+    fn access_asked_by(
+        &self,
+        identity: &Identity,
+        said: Option<Access>,
+        app: Option<&AppName>,
+    ) -> Option<Access> {
+        let is_private_by_default = said.is_none() && app.is_none() && self.is_backend(identity);
+        if is_private_by_default || identity.is_member_only(&self.name) {
+            Some(Access::Granted)
+        } else {
+            said
+        }
+    }
+
+    /// What a client asks for that creates the room by using it.
+    fn asked_implicitly_by(&self, identity: &Identity) -> protocol::RoomOptions {
+        protocol::RoomOptions {
+            access: self.access_asked_by(identity, None, None),
+            ..protocol::RoomOptions::default()
+        }
+    }
+
+    /// The error for a client that uses the missing room, and may not create it in that way.
+    pub(super) fn missing_for(&self, identity: &Identity) -> Error {
+        match self.is_backend(identity) {
+            true => errors::not_created_by_backend(&self.name),
+            false => errors::not_found(&self.name),
         }
     }
 
@@ -96,7 +113,7 @@ impl LocalRoom {
     pub(crate) fn options_if_missing(&self, identity: &Identity, publish: &Publish) -> Option<RoomOptions> {
         let is_change = publish.messages.first().is_some_and(|new| new.kind() != ItemKind::Message);
         (publish.room.life.is_none() && !is_change && self.may_be_created_by(identity))
-            .then(|| self.own_options())
+            .then(|| self.rooms.config().options_of_new(&self.name, &self.asked_implicitly_by(identity)))
             .filter(|options| self.may_found(identity, *options))
     }
 
@@ -105,8 +122,8 @@ impl LocalRoom {
         if !self.may_be_created_by(identity) {
             return Ok(None);
         }
-        let mut options = self.own_options();
-        options.access = self.access_of_new(options.access, None).await?;
+        let options =
+            self.rooms.options_of_new(&self.name, &self.asked_implicitly_by(identity), None).await?;
         Ok(self.may_found(identity, options).then_some(options))
     }
 
@@ -119,11 +136,14 @@ impl LocalRoom {
         if let Some(info) = self.find(life).await? {
             return Ok(info);
         }
-        if life.is_some() || !self.may_be_created_by(identity) {
+        if life.is_some() {
             return Err(errors::not_found(&self.name));
         }
-        let mut options = self.own_options();
-        options.access = self.access_of_new(options.access, None).await?;
+        if !self.may_be_created_by(identity) {
+            return Err(self.missing_for(identity));
+        }
+        let options =
+            self.rooms.options_of_new(&self.name, &self.asked_implicitly_by(identity), None).await?;
         self.submit_create(identity, options, 0, self.plain_create(identity, false, options, None)).await?;
         // This node has applied the creation, so it sees the room unless it is deleted already.
         self.find_in(&self.owned.view(), None).await?.ok_or_else(|| errors::not_found(&self.name))
@@ -154,17 +174,12 @@ impl LocalRoom {
         }
         let reservation = self.admit_room(identity, members).await?;
         match self.submit_reserved(command, reservation).await? {
-            Outcome::Created { life, existed } => {
-                if options.access == Access::Granted && self.rooms.is_unreserved(&self.name) {
-                    self.rooms.unreserved_channel.store(Some(Arc::new(self.name.clone())));
-                }
-                Ok(CreateOk {
-                    owner: self.rooms.host.identity().node,
-                    epoch: self.owned.epoch(),
-                    life,
-                    existed,
-                })
-            }
+            Outcome::Created { life, existed } => Ok(CreateOk {
+                owner: self.rooms.host.identity().node,
+                epoch: self.owned.epoch(),
+                life,
+                existed,
+            }),
             other => Err(unexpected(&other)),
         }
     }

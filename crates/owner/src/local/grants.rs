@@ -8,7 +8,7 @@ use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, GrantEntry, GrantOk, Grants, GrantsOk};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Act, Command, Grant, GrantChange, Outcome, Rights};
-use roomkeeper_types::{Access, Action, AppName, LifeId, MessageId};
+use roomkeeper_types::{Access, Action, LifeId, MessageId};
 
 use super::LocalRoom;
 use super::write::unexpected;
@@ -53,7 +53,11 @@ impl LocalRoom {
         if !reader.needs_grant(room.info.options.access) || room.visibility.allows_any(actions) {
             Ok(room)
         } else if actions.iter().any(|action| identity.allows(*action, &self.name)) {
-            Err(errors::no_grant(if let [only] = actions { *only } else { Action::Subscribe }))
+            let action = if let [only] = actions { *only } else { Action::Subscribe };
+            Err(match room.info.options.access {
+                Access::Granted => errors::no_grant(action),
+                Access::Token => errors::members_only(action),
+            })
         } else {
             // The token changed while the command waited. "No grant" would make the client drop its copy of the room.
             Err(forbidden(&self.name))
@@ -81,6 +85,9 @@ impl LocalRoom {
         life: Option<LifeId>,
     ) -> Result<LifeId, Error> {
         let info = self.find_in(view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        if info.options.access == Access::Token && identity.is_member_only(&self.name) {
+            return Err(errors::members_only(Action::Publish));
+        }
         let life = info.life;
         let user = identity.user().clone();
         let authority = self.authority(identity);
@@ -109,28 +116,6 @@ impl LocalRoom {
     /// Whether the log has to treat the client as exempt.
     pub(super) fn is_exempt(&self, identity: &Identity) -> bool {
         identity.is_exempt(&self.name)
-    }
-
-    /// The access that the operator prescribes for a new room of this name. Private rooms have one user anyway.
-    pub(super) fn access_by_name(&self) -> Access {
-        let is_named = self.rooms.config().is_granted_by_name(&self.name);
-        if is_named && self.name.user().is_none() { Access::Granted } else { Access::Token }
-    }
-
-    /// The access of a new room: `granted` if its creator, the operator or its app says so.
-    pub(super) async fn access_of_new(&self, asked: Access, app: Option<&AppName>) -> Result<Access, Error> {
-        if asked == Access::Granted && self.name.user().is_some() {
-            return Err(Error::bad_request(
-                "access: only its own user can use a room whose name begins with ~: choose another name",
-            ));
-        }
-        if asked == Access::Granted || self.access_by_name() == Access::Granted {
-            return Ok(Access::Granted);
-        }
-        match app.cloned().or_else(|| self.rooms.apps.named_by(&self.name)) {
-            Some(app) => self.rooms.apps.access(&app).await,
-            None => Ok(Access::Token),
-        }
     }
 
     /// Sets or revokes a grant.

@@ -15,6 +15,7 @@ mod join;
 mod limits;
 mod list;
 mod manage;
+mod members_only;
 mod page;
 mod proofs;
 mod read;
@@ -35,7 +36,7 @@ use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::{GrantChange, Refusal, RowsError};
 use roomkeeper_telemetry::Trace;
-use roomkeeper_types::{Actions, RoomName, ShardId};
+use roomkeeper_types::{Actions, LifeId, RoomName, ShardId};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::task::TaskTracker;
 
@@ -87,6 +88,8 @@ struct Learned {
     is_elsewhere: AtomicBool,
     /// The room has no app. Remembered so that its row is not read for each publish.
     has_no_app: AtomicBool,
+    /// A life of the room that has grants. Remembered so that its row is not read for each write of a member.
+    granted: Mutex<Option<LifeId>>,
     /// Has a token for each publish that waits for a check. Made for the first one.
     in_checks: OnceLock<TaskTracker>,
     pause: Mutex<Pause>,
@@ -258,9 +261,10 @@ impl LocalRoom {
     pub(crate) async fn execute(
         &self,
         (identity, from): (&Identity, Option<IpAddr>),
-        command: Command,
+        mut command: Command,
         deadline: Instant,
     ) -> Result<Reply, Failure> {
+        self.confine_command(identity, &mut command).await?;
         let work = &self.rooms.limiter.work;
         let bill = match command {
             // A mirror reads for all clients of its node.

@@ -5,8 +5,8 @@ use roomkeeper_identity::check_uploader;
 use roomkeeper_protocol::{Cause, Error};
 use roomkeeper_room::row::FileRow;
 use roomkeeper_room::{
-    Act, Command, NewUpload, Outcome, Piece, PieceContent, Upload, UploadError, UploadLimits, UploadStep,
-    read,
+    Act, Command, NewUpload, Outcome, Piece, PieceContent, Refusal, Upload, UploadError, UploadLimits,
+    UploadStep, read,
 };
 use roomkeeper_types::{FILES_MAX, FileId, LifeId, THUMBNAIL_BYTES_MAX};
 use tokio::time::Instant;
@@ -40,21 +40,28 @@ impl LocalRoom {
         deadline: Instant,
     ) -> Result<Parcel<Answer>, Error> {
         let Parcel { head: Request { life, step }, bytes } = request;
-        let target =
-            |id: FileId| check_uploader(identity, &self.name).map(|()| Target { identity, life, id });
+        let may_create = matches!(step, Step::Begin { .. }) && life.is_none();
+        let target = async |id: FileId| {
+            check_uploader(identity, &self.name)?;
+            self.confine(identity, life, may_create).await.map(|life| Target { identity, life, id })
+        };
         let answer = match step {
-            Step::Status(file) => Answer::Upload(self.upload_status(target(file)?).await?),
+            Step::Status(file) => Answer::Upload(self.upload_status(target(file).await?).await?),
             Step::Begin { file, size } => {
-                Answer::Upload(self.begin_upload(target(file)?, size, deadline).await?)
+                Answer::Upload(self.begin_upload(target(file).await?, size, deadline).await?)
             }
             Step::Append { file, position, object } => {
                 let content = match object {
                     Some(NewObject { name, size }) => PieceContent::Object { name, size },
                     None => PieceContent::Embedded(bytes),
                 };
-                Answer::Upload(self.append_piece(target(file)?, Piece { position, content }, deadline).await?)
+                Answer::Upload(
+                    self.append_piece(target(file).await?, Piece { position, content }, deadline).await?,
+                )
             }
-            Step::Drop(file) => self.drop_upload(target(file)?, deadline).await.map(|()| Answer::Dropped)?,
+            Step::Drop(file) => {
+                self.drop_upload(target(file).await?, deadline).await.map(|()| Answer::Dropped)?
+            }
             Step::Read(read) => return self.read_file(identity, life, read, deadline).await,
             Step::Links { files, holder } => Answer::Links(self.links(identity, life, files, &holder).await?),
         };
@@ -234,6 +241,9 @@ impl LocalRoom {
             step,
         };
         match self.submit_until(Command::Upload(Box::new(upload)), deadline, reservation, held).await? {
+            Outcome::Refused(Refusal::NotFound) if target.life.is_none() => {
+                Err(self.missing_for(target.identity))
+            }
             Outcome::Refused(refusal) => Err(self.refused(&refusal)),
             outcome => Ok(outcome),
         }

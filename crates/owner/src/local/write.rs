@@ -136,11 +136,29 @@ impl LocalRoom {
     pub(crate) async fn submit_publish(
         &self,
         identity: &Identity,
-        publish: Publish,
+        mut publish: Publish,
         create: Option<RoomOptions>,
         proposal: Proposal,
         done: impl FnOnce(Result<Outcome, Error>) + Send + 'static,
     ) {
+        publish.room.life = match self.confine(identity, publish.room.life, create.is_some()).await {
+            Ok(life) => life,
+            Err(error) => {
+                if error.code.is_unknown() {
+                    proposal.sequence.fail();
+                }
+                return done(Err(error));
+            }
+        };
+        let create = create.filter(|_| publish.room.life.is_none());
+        let of_backend =
+            (publish.room.life.is_none() && self.is_backend(identity)).then(|| self.name.clone());
+        let done = move |outcome| match (outcome, of_backend) {
+            (Ok(Outcome::Refused(Refusal::NotFound)), Some(room)) => {
+                done(Err(errors::not_created_by_backend(&room)));
+            }
+            (outcome, _) => done(outcome),
+        };
         let mut admitted = Admitted::default();
         let mut space = None;
         if !proposal.is_resent {

@@ -15,9 +15,9 @@ use crate::visibility::{Horizon, Reader};
 
 /// Why a subscriber may receive its room.
 pub(super) enum Guard {
-    /// It joined with a token that needs a grant wherever rooms have them.
+    /// It joined a room with grants, with a token that needs one.
     Member { user: UserId, since: Horizon },
-    /// It joined with a token that needs no grant.
+    /// It needed no grant to join: the room is open, or its token has `manage`.
     Exempt { access: Access, is_lost: bool },
     /// It is a mirror, whose node guards each of its clients.
     Mirror { access: Access },
@@ -29,7 +29,7 @@ impl Guard {
         let access = if ok.since.is_some() { Access::Granted } else { Access::Token };
         if identity.is_of_node() {
             Self::Mirror { access }
-        } else if reader.needs_grant(Access::Granted) {
+        } else if reader.needs_grant(access) {
             Self::Member { user: reader.user, since: ok.since.map_or(Horizon::NONE, Horizon) }
         } else {
             Self::Exempt { access, is_lost: false }

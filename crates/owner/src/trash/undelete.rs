@@ -149,6 +149,7 @@ async fn copy(
         replace: false,
         // Also under another name, so that no revocation is undone.
         grants: Some(GrantSource::Current),
+        is_undelete: true,
         identity: Identity::of_node(by).with_role(Some(Role::Admin)),
         from: None,
     };

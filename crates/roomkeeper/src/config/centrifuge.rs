@@ -1,6 +1,6 @@
 //! The section `[centrifuge]`.
 
-use roomkeeper_auth::{Action, Actions, CentrifugoTokens, RoomPattern, Scope};
+use roomkeeper_auth::{Action, Actions, CentrifugoTokens, RoomPattern, Scope, ScopeActions};
 use roomkeeper_gateway::CentrifugeConfig;
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +61,9 @@ impl Config {
 
 fn scopes(key: &str, configured: &[ScopeConfig]) -> Result<Vec<Scope>, ConfigError> {
     let read = |scope: &ScopeConfig| {
-        Ok(Scope { rooms: scope.rooms.clone(), actions: actions(key, &scope.actions)? })
+        let actions = scope.actions.iter().map(|name| name.parse::<ScopeActions>());
+        let actions = actions.collect::<Result<_, _>>().map_err(|error| wrong(key, error))?;
+        Ok(Scope { rooms: scope.rooms.clone(), actions })
     };
     configured.iter().map(read).collect()
 }

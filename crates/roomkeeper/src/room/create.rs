@@ -25,7 +25,7 @@ pub(super) struct CreateArgs {
     #[arg(long, value_enum, default_value = "hash")]
     placement: PlacementArg,
     /// Who may use the room: everybody whose token allows it, or only users who also have a grant
-    /// [default: token, or granted with --member]
+    /// [default: token; granted with --member, or if your token has the manage action and no role]
     #[arg(long, value_parser = ["token", "granted"])]
     access: Option<String>,
     /// Describe the room by a JSON object, such as '{"title": "Lunch"}'
@@ -107,6 +107,8 @@ pub(super) async fn create(client: &Client, args: CreateArgs, json: bool) -> Res
         NewRoom::with_members(members)
     } else if access.as_deref() == Some("granted") {
         NewRoom::granted()
+    } else if access.is_some() {
+        NewRoom::open()
     } else {
         NewRoom::default()
     };

@@ -134,6 +134,7 @@ pub(super) async fn import(
              may delete some late. If you generated the file, sort it by time, and import again with --replace"
         );
     }
+    note_changed_options(&imported);
     if json {
         return print::json(&imported);
     }
@@ -148,6 +149,30 @@ fn has_times_in_other_unit(piece: &[u8]) -> bool {
     let mut times = records
         .filter_map(|record| record["message"]["time"].as_u64().or(record["export"]["created"].as_u64()));
     times.any(|time| TIMES_IN_SECONDS.contains(&time) || time >= TIME_IN_MICROSECONDS_MIN)
+}
+
+/// Tells the operator what the cluster's settings have changed in an imported room.
+pub(crate) fn note_changed_options(imported: &Imported) {
+    let Imported { room, changed_options: changed, .. } = imported;
+    if changed.access.is_some() {
+        eprintln!(
+            "note: gateway.granted_rooms or its app makes {room} private: admit users with `roomkeeper room grant`"
+        );
+    }
+    let limits = [
+        changed
+            .retain_ms
+            .map(|ms| humantime::format_duration(std::time::Duration::from_millis(ms)).to_string()),
+        changed.retain_messages.map(|count| print::count(count, "message")),
+        changed.retain_bytes.map(|count| print::count(count, "byte")),
+    ];
+    let limits: Vec<_> = limits.into_iter().flatten().collect();
+    if !limits.is_empty() {
+        eprintln!(
+            "note: {room} gets the cluster's retention of {}, which trims older messages",
+            limits.join(" and ")
+        );
+    }
 }
 
 /// Imports an export. If reading it fails, that is the error, and not the broken request.

@@ -128,7 +128,7 @@ fn token(config: &Config, args: &CreateArgs) -> Result<String> {
 fn tokens(config: &Config, args: &CreateArgs) -> Result<Vec<String>> {
     ensure!(args.ttl >= Duration::from_secs(1), "--ttl: expected at least 1s");
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let all_rooms = Scope { rooms: "*".parse()?, actions: Actions::ALL };
+    let all_rooms = Scope { rooms: "*".parse()?, actions: Actions::ALL.into() };
     let claims = Claims {
         sub: args.sub.clone(),
         exp: now.saturating_add(args.ttl.as_secs()),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
-use roomkeeper_auth::{Action, Claims, Invalid, KeyId, Peek, Scope, Verifier, VerifyingKey};
+use roomkeeper_auth::{Claims, Invalid, KeyId, Peek, Scope, ScopeActions, Verifier, VerifyingKey};
 use roomkeeper_client::types::{Timestamp, Token};
 use serde_json::Value;
 
@@ -118,7 +118,7 @@ pub(super) fn tell(claims: &Claims, peek: &Peek) {
 
 /// Describes a scope, such as `publish, subscribe in team.*`.
 pub(super) fn granted(scope: &Scope) -> String {
-    let names: Vec<&str> = scope.actions.iter().map(Action::name).collect();
+    let names: Vec<&str> = scope.actions.names().collect();
     let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
     format!("{names} in {}", scope.rooms)
 }
@@ -133,6 +133,6 @@ fn moment(time: Timestamp) -> String {
 fn unknown_actions(peek: &Peek) -> Vec<String> {
     let scopes = peek.claims.get("scopes").and_then(Value::as_array).into_iter().flatten();
     let actions = scopes.filter_map(|scope| scope.get("actions")?.as_array()).flatten();
-    let names = actions.filter_map(Value::as_str).filter(|name| name.parse::<Action>().is_err());
+    let names = actions.filter_map(Value::as_str).filter(|name| ScopeActions::of_name(name).is_none());
     names.map(str::to_owned).collect()
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
 use roomkeeper_auth::{
-    Action, Actions, Algorithm, Claims, KeyId, KeyPair, Role, RoomPattern, Scope, SigningKey,
+    Algorithm, Claims, KeyId, KeyPair, Role, RoomPattern, Scope, ScopeActions, SigningKey,
 };
 use roomkeeper_client::types::{Timestamp, UserId};
 
@@ -143,9 +143,9 @@ fn next_steps(key: &Path, for_nodes: &Path, algorithm: Algorithm) -> String {
          \x20  For several machines, `roomkeeper init` creates all keys and certificates instead.\n\
          2. Make a token, which the command line takes from the environment:\n\
          \x20      export ROOMKEEPER_TOKEN=$(roomkeeper token create --key '{key}' --kid main --sub ann --rooms '*' --actions all \
-         --ttl 1h)\n\
+         --role admin --ttl 1h)\n\
          \x20      roomkeeper room publish hello 'Hello, world'\n\
-         \x20  Clients send theirs as `Authorization: Bearer …`, or in `hello`. --role operator makes one for operators."
+         \x20  Clients send theirs as `Authorization: Bearer …`, or in `hello`. Give them no role."
     )
 }
 
@@ -170,9 +170,10 @@ struct CreateArgs {
     /// Rooms that the token may use; `*` matches any characters. The user's own rooms are always included
     #[arg(long, value_name = "PATTERN,…", value_delimiter = ',', requires = "actions")]
     rooms: Vec<RoomPattern>,
-    /// Actions allowed in those rooms: publish, subscribe, history, create, delete, presence, manage, or all
-    #[arg(long, value_name = "ACTION,…", value_delimiter = ',', value_parser = parse_actions, requires = "rooms")]
-    actions: Vec<Actions>,
+    /// Actions allowed in those rooms: publish, subscribe, history, create, delete, presence, manage, or all. `member` allows publish,
+    /// subscribe, history and presence, but only in rooms where the user has a grant
+    #[arg(long, value_name = "ACTION,…", value_delimiter = ',', requires = "rooms")]
+    actions: Vec<ScopeActions>,
     /// Cluster role: viewer reads state, operator also drains nodes, admin also removes them
     #[arg(long, value_name = "ROLE")]
     role: Option<Role>,
@@ -185,16 +186,6 @@ struct CreateArgs {
     /// Audience, if the nodes require one (auth.audience)
     #[arg(long, value_name = "NAME")]
     audience: Option<String>,
-}
-
-fn parse_actions(text: &str) -> Result<Actions, String> {
-    match text {
-        "all" => Ok(Actions::ALL),
-        name => match name.parse::<Action>() {
-            Ok(action) => Ok([action].into_iter().collect()),
-            Err(error) => Err(format!("{error}, or all")),
-        },
-    }
 }
 
 /// Prints the token, and nothing else.
@@ -210,7 +201,7 @@ fn make(args: CreateArgs) -> Result<String> {
         bail!("--ttl: expected at least 1s");
     }
     let issued = now().millis() / 1_000;
-    let actions = args.actions.into_iter().fold(Actions::NONE, Actions::and);
+    let actions = ScopeActions::from_iter(args.actions);
     let claims = Claims {
         sub: args.sub,
         exp: issued.saturating_add(args.ttl.as_secs()),
@@ -227,6 +218,7 @@ fn make(args: CreateArgs) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use roomkeeper_auth::{Action, Actions};
     use std::os::unix::fs::PermissionsExt;
 
     use clap::Parser;
