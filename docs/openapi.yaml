@@ -211,6 +211,7 @@ paths:
                   room: {$ref: "#/components/schemas/RoomName"}
                   life: {type: string}
                   messages: {type: integer, minimum: 0}
+                  changed_options: {type: object, description: The `access` and the limits of retention that the cluster's settings have given the room in place of the file's.}
                   kept_removals: {type: boolean, description: Whether the removals since the export were applied. False only while a node runs an earlier release.}
                   unsorted_line: {type: integer, minimum: 1, description: The first line whose message is older than the one before it. Absent if the times are in order.}
         default: {$ref: "#/components/responses/Refused"}
@@ -1254,7 +1255,7 @@ components:
         presence: {type: boolean}
         max_members: {type: integer, minimum: 1, maximum: 4294967295}
         proofs: {type: boolean}
-        access: {description: "With `granted`, users also need a grant.", enum: [token, granted]}
+        access: {description: "With `granted`, users also need a grant. That is the default for a token with `manage` and no role.", enum: [token, granted]}
     Create:
       type: object
       properties:

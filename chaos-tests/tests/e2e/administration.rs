@@ -33,10 +33,11 @@ fn http(cluster: &Cluster, k: usize, token: &str) -> Http {
     Http::new(cluster.url(k)).unwrap().with_text("authorization", &format!("Bearer {token}"))
 }
 
-/// The admin port of a node, for somebody on its machine.
+/// The admin port of a node, for the admin `op`.
 fn admin(cluster: &Cluster, k: usize) -> Http {
     let port = Http::new(format!("http://{}", cluster.addresses(k).admin)).unwrap();
-    port.with("roomkeeper-admin", "1").with("roomkeeper-user", "op").with("content-type", "application/json")
+    let port = port.with_text("authorization", &format!("Bearer {}", token("op", Some("admin"))));
+    port.with("roomkeeper-admin", "1").with("content-type", "application/json")
 }
 
 /// Runs `roomkeeper` and expects that it succeeds.
@@ -91,7 +92,7 @@ async fn audit_with(cluster: &Cluster, words: &str, token: &str) -> String {
 async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
     let mut cluster = Cluster::start_with_settings(Setup::plain(3), &KEYS).await.unwrap();
     let [ann, bob, eve] = ["ann", "bob", "eve"].map(|user| token(user, None));
-    let viewer = token("vic", Some("viewer"));
+    let (viewer, operator) = (token("vic", Some("viewer")), token("olga", Some("operator")));
     let (stolen, mut others) = (sockets(&cluster, &ann).await, sockets(&cluster, &bob).await);
 
     let revoked = admin(&cluster, 1).post("/v1/revocations", &json!({ "subject": { "user": "ann" } })).await;
@@ -111,7 +112,7 @@ async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
     // While a node is away.
     cluster.kill9(2).await.unwrap();
     let admins = cluster.addresses(0).admin.to_string();
-    let said = run(&["token", "revoke", "--user", "bob", "--admin", &admins], &viewer).await;
+    let said = run(&["token", "revoke", "--user", "bob", "--admin", &admins], &operator).await;
     assert!(said.contains("user bob: all tokens are refused") && said.contains("not confirmed by"), "{said}");
     let refused = admin(&cluster, 0).send(Method::DELETE, "/v1/nodes/9", "").await.unwrap();
     assert_eq!(refused.status, 409, "{}", refused.body);
@@ -145,7 +146,7 @@ async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
     }
     let records = http(&cluster, 2, &viewer).get(AUDIT).await.unwrap();
     assert_eq!(records.body["items"].as_array().unwrap().len(), 3, "{}", records.body);
-    run(&["token", "unrevoke", "--user", "ann", "--admin", &admins], &viewer).await;
+    run(&["token", "unrevoke", "--user", "ann", "--admin", &admins], &operator).await;
     assert_eq!(http(&cluster, 0, &ann).get("/v1/cluster").await.unwrap().status, 200);
 }
 
@@ -217,7 +218,6 @@ async fn certificate_lets_an_operator_do_what_its_role_allows_until_it_is_revoke
         format!("--data-dir={}", path("data")),
         format!("--listen={client}"),
         format!("--listen-peer={}", addresses.peer),
-        // Not on loopback, where programs may do everything.
         format!("--listen-admin=0.0.0.0:{port}"),
     ];
     let files = [

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use chaos_tests::cluster::{Cluster, Setup};
-use chaos_tests::probe::socket_url;
+use chaos_tests::probe::{Http, socket_url};
 use futures::future::join_all;
 use futures::{SinkExt, StreamExt};
 use reqwest::Method;
@@ -35,7 +35,9 @@ fn signed(key: &str, id: &str, exp: u64) -> String {
     let everything = ["publish", "subscribe", "history", "create", "delete", "presence"];
     let scopes = json!([{ "rooms": "*", "actions": everything }]);
     // The issuer is compared with nothing here, and is where the canary sits.
-    let claims = json!({ "sub": "ann", "exp": exp, "iss": format!("{CANARY} {id} {exp}"), "scopes": scopes });
+    let issuer = format!("{CANARY} {id} {exp}");
+    let claims =
+        json!({ "sub": "ann", "exp": exp, "iss": issuer, "scopes": scopes, "cluster_role": "viewer" });
     let claims = serde_json::from_value(claims).unwrap();
     SigningKey::read(key).unwrap().sign(&id.parse().unwrap(), &claims).unwrap()
 }
@@ -220,10 +222,15 @@ async fn token_is_found_nowhere() {
     }
     assert!(accepted > 10 && refused > 100, "the tokens were looked at: {accepted} {refused}");
     for k in 0..cluster.size() {
-        for path in ["/metrics", "/v1/cluster", "/v1/events"] {
-            let url = format!("http://{}{path}", cluster.addresses(k).admin);
-            let shown = chaos_tests::probe::text_at(&url).await.unwrap();
-            see_that_none_is_in(&secrets, shown.as_bytes(), path);
+        let admin = format!("http://{}", cluster.addresses(k).admin);
+        let metrics = chaos_tests::probe::text_at(&format!("{admin}/metrics")).await.unwrap();
+        see_that_none_is_in(&secrets, metrics.as_bytes(), "/metrics");
+        let bearer = format!("Bearer {}", tokens.last().unwrap());
+        let viewer = Http::new(admin).unwrap().with_text("authorization", &bearer);
+        for path in ["/v1/cluster", "/v1/events"] {
+            let shown = viewer.get(path).await.unwrap();
+            assert_eq!(shown.status, 200, "{path}");
+            see_that_none_is_in(&secrets, shown.body.to_string().as_bytes(), path);
         }
     }
     cluster.kill9_at_once(&[0, 1]).await.unwrap();

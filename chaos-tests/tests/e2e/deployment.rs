@@ -253,7 +253,9 @@ fn retired_token_key_stays_retired_on_a_node_that_was_away_and_after_two_restore
     site.until("node3", "roomkeeper join rk1.…");
     site.until("node1", "roomkeeper status");
     let sign = |machine: &str, key: &str| {
-        let command = format!("roomkeeper token create {key} --sub ann --rooms '*' --actions all");
+        let command = format!(
+            "roomkeeper token create {key} --sub ann --rooms '*' --actions create,publish,subscribe,history"
+        );
         site.until(machine, &command).trim().to_owned()
     };
     let publish = |machine: &str, token: &str| {

@@ -35,13 +35,14 @@ async function createMissingKeys(folder: string): Promise<void> {
 }
 
 async function addWebhook(folder: string, node: string, receiver: string): Promise<void> {
-  // The admin port of a development node is on loopback, so it needs no token.
+  const claims = ["--kid", "main", "--sub", "dev", "--role", "admin", "--ttl", "1m"];
+  const { stdout: token } = await run("roomkeeper", ["token", "create", "--key", join(folder, "token.key"), ...claims]);
   const url = new URL("/v1/webhooks/backend", node);
   url.port = String(Number(url.port) + 2);
   const secret = readFileSync(join(folder, "webhook.secret"), "utf8").trim();
   const response = await fetch(url, {
     method: "PUT",
-    headers: { "Roomkeeper-Admin": "1", "Content-Type": "application/json" },
+    headers: { Authorization: `Bearer ${token.trim()}`, "Roomkeeper-Admin": "1", "Content-Type": "application/json" },
     body: JSON.stringify({ rooms: ["*"], url: receiver, secret, notify: {}, replace: true }),
   });
   if (!response.ok) throw new Error(`--notify: the cluster did not add the webhook: ${await response.text()}`);

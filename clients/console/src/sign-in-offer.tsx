@@ -9,7 +9,7 @@ interface SignInOfferProps {
   readonly reason: string;
 }
 
-/** Lets a user whom the node has refused sign in. An admin port on loopback shows most pages without a token, so it has asked for none. */
+/** Lets a user whom the node has refused sign in. */
 export function SignInOffer({ error, reason }: SignInOfferProps): ReactNode {
   if (!hasStatus(error, 401, 403)) {
     return null;

@@ -68,7 +68,7 @@ function TokenForm({ forOperators, onProblem }: TokenFormProps): ReactNode {
       void session.signIn(text, forOperators).finally(() => setBusy(false));
     }
   };
-  const rights = forOperators ? "--role operator" : "--rooms '*' --actions all";
+  const rights = forOperators ? "--role operator" : "--rooms '*' --actions all --role admin";
   return (
     <>
       <p>This cluster asks for a token. It stays in this tab and is sent to the cluster’s nodes only.</p>

@@ -14,6 +14,8 @@ beforeAll(async () => {
 
 afterAll(() => node?.stop());
 
+const withRole = (role: string): string => sign({ sub: "olga", cluster_role: role });
+
 async function signIn(page: Page, text: string): Promise<void> {
   await page.getByLabel("Token", { exact: true }).fill(text);
   await page.getByRole("button", { name: "Sign in", exact: true }).click();
@@ -40,12 +42,12 @@ test("a refused change names the rights that it needs", async () => {
   await page.getByRole("alert").getByText("You need a token with the actions manage and delete").waitFor();
 });
 
-test("the admin port on loopback needs no token, so it asks for one to show rows", async () => {
+test("an operator who may not see rows can sign in again", async () => {
   const code =
     'import { app, value } from "roomkeeper:app"; const last = value("last"); export default app({ on: { set({ to }) { last.set(to); } } });';
   const deployed = await fetch(`${adminUrl(node.url)}/v1/apps/memo`, {
     method: "PUT",
-    headers: { "Roomkeeper-Admin": "1", "Content-Type": "application/json" },
+    headers: { Authorization: `Bearer ${withRole("operator")}`, "Roomkeeper-Admin": "1", "Content-Type": "application/json" },
     body: JSON.stringify({ entry: "memo.ts", files: { "memo.ts": code } }),
   });
   const published = await fetch(`${node.url}/v1/rooms/memo:1/messages`, {
@@ -56,6 +58,7 @@ test("the admin port on loopback needs no token, so it asks for one to show rows
   expect([deployed.status, published.status]).toEqual([200, 200]);
 
   const page = await open(`${adminUrl(node.url)}/#/apps/memo/memo:1`);
+  await signIn(page, withRole("operator"));
   await page.getByRole("alert").getByText("You need a token with the role admin").waitFor();
   await picture(page, "25-rows-refused");
   await page.getByRole("button", { name: "Sign in …" }).click();
@@ -63,7 +66,7 @@ test("the admin port on loopback needs no token, so it asks for one to show rows
   await page.getByRole("table", { name: "last" }).getByText("buy milk").waitFor();
 });
 
-test("the admin port on loopback asks for a token to undelete a room", async () => {
+test("a viewer undeletes no room, even on loopback", async () => {
   const admin = sign({ sub: "root", cluster_role: "admin", scopes: [{ rooms: "*", actions: ["publish", "create", "delete"] }] });
   const headers = { Authorization: `Bearer ${admin}`, "Roomkeeper-Admin": "1", "Content-Type": "application/json" };
   const requests = [
@@ -77,6 +80,7 @@ test("the admin port on loopback asks for a token to undelete a room", async () 
   }
 
   const page = await open(`${adminUrl(node.url)}/#/deleted`);
+  await signIn(page, withRole("viewer"));
   const undelete = async () => {
     await page.getByRole("button", { name: "Undelete …" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Undelete" }).click();

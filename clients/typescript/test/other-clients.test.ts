@@ -13,7 +13,12 @@ import { killNode } from "./support/nodes.js";
 import { jwt, sign, startTokenNode, token } from "./support/tokens.js";
 
 const BACKEND = sign(
-  { sub: "backend", scopes: [{ rooms: "*", actions: ["create", "publish", "subscribe", "history", "presence", "manage", "delete"] }] },
+  {
+    sub: "backend",
+    scopes: [{ rooms: "*", actions: ["create", "publish", "subscribe", "history", "presence", "manage", "delete"] }],
+    // So that its publishes create open rooms.
+    cluster_role: "viewer",
+  },
   3_600,
 );
 

@@ -34,10 +34,10 @@ pub struct Route {
 }
 
 impl Route {
-    /// A route without query parameters, which programs on loopback may use without a token.
+    /// A route without query parameters, which needs a token if clients do.
     #[must_use]
     pub const fn new(method: Method, path: &'static str, role: Role, about: &'static str) -> Self {
-        Self { method, path, role, query: &[], is_private: false, about }
+        Self { method, path, role, query: &[], is_private: true, about }
     }
 
     /// Sets [`Route::query`].
@@ -46,10 +46,10 @@ impl Route {
         Self { query, ..self }
     }
 
-    /// Sets [`Route::is_private`], for a route that returns the content of rooms, or deletes a user's.
+    /// Clears [`Route::is_private`], for a route that monitoring reads.
     #[must_use]
-    pub const fn private(self) -> Self {
-        Self { is_private: true, ..self }
+    pub const fn open_on_loopback(self) -> Self {
+        Self { is_private: false, ..self }
     }
 
     /// Whether it serves requests with this method and path pattern.

@@ -26,6 +26,7 @@
 mod audience;
 mod centrifuge;
 mod claims;
+mod dev_token;
 mod file_ticket;
 mod holder;
 mod identity;
@@ -48,6 +49,7 @@ mod vouch;
 
 pub use centrifuge::{CentrifugeToken, CentrifugoTokens};
 pub use claims::Claims;
+pub use dev_token::DevTokenHash;
 pub use file_ticket::LinkHolder;
 pub use holder::api_sender;
 pub use identity::{Identity, RoomRange};
@@ -59,7 +61,7 @@ pub use pattern::{PatternError, RoomPattern};
 pub use peek::Peek;
 pub use provider::{Client, Provider, ProviderConfig, ProviderError, RuleVerdict};
 pub use published::{Metadata, PublishedError, PublishedKeys};
-pub use revocation::{Keeping, Revocation, RevocationError, Revocations, Subject, TokenRef};
+pub use revocation::{Keeping, Revocation, RevocationError, Revocations, Standing, Subject, TokenRef};
 pub use role::{Role, UnknownRole};
 pub use roomkeeper_types::{Action, Actions};
 pub use rule::{RuleConfig, Texts};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use roomkeeper_types::Timestamp;
+use roomkeeper_types::{Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use crate::Identity;
@@ -78,10 +78,25 @@ pub struct Revocation {
     pub at: Timestamp,
 }
 
+/// What the revocations mean for one user.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Standing {
+    /// Whether even a new token is refused.
+    pub locked_out: bool,
+    /// The user's earlier tokens and devices do not count. During a lock-out, it is the lock-out's start. `None`: there is no revocation.
+    pub valid_from: Option<Timestamp>,
+}
+
+/// Tokens count in seconds: one that replaces a revoked one may be issued in the same second.
+fn second(time: Timestamp) -> u64 {
+    time.millis() / 1_000
+}
+
 impl Revocation {
+    /// The end of a revocation that only an operator ends. It is the last second of the year 9999, so every release can store and print it.
+    pub const NEVER: Timestamp = Timestamp(253_402_300_799_000);
+
     fn covers(&self, issued: Option<Timestamp>, expires: Option<Timestamp>, now: Timestamp) -> bool {
-        // Tokens count in seconds: one that replaces a revoked one may be issued in the same second.
-        let second = |time: Timestamp| time.millis() / 1_000;
         match issued {
             Some(issued) => self.issued_before_at(now).is_none_or(|before| second(issued) < second(before)),
             None if now < self.until => true,
@@ -101,19 +116,39 @@ impl Revocation {
         }
     }
 
+    /// Whether it covers only earlier tokens, and never ends.
+    fn is_permanent_sign_out(&self) -> bool {
+        self.issued_before.is_some() && self.until == Self::NEVER
+    }
+
+    /// The end of the revocation that replaces this one and `new`. A sign-out must make neither a lock-out permanent, nor the revocation of
+    /// an erasure. Its tokens stay revoked after the end.
+    fn end_with(&self, new: &Self) -> Timestamp {
+        let not_before = |sign_out: &Self, end: Timestamp| end.max(sign_out.issued_before.unwrap_or(end));
+        if self.is_permanent_sign_out() {
+            not_before(self, new.until)
+        } else if new.is_permanent_sign_out() && self.issued_before_at(new.at).is_none() {
+            not_before(new, self.until)
+        } else {
+            self.until.max(new.until)
+        }
+    }
+
     /// At least the bytes that it takes when it is stored or sent.
     fn size(&self) -> usize {
         self.subject.name().len() + self.by.len() + FIXED_BYTES
     }
 }
 
-/// Which revocations a list keeps. Replicas agree on both rules: never change them.
+/// Which revocations a list keeps. Replicas agree on these rules: never change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keeping {
     /// Up to format 4: at most 4,096, each until it ends.
     UntilEnd,
     /// 4 MiB of them. One that has ended stays until a newer one needs its space.
     WhileThereIsSpace,
+    /// From format 8 on: the same, but a sign-out that never ends takes the end of a revocation that it is merged with.
+    WithPermanentSignOuts,
 }
 
 /// Why tokens are not revoked.
@@ -170,14 +205,16 @@ impl Revocations {
         if !(1..=Subject::NAME_MAX).contains(&name.len()) || name.chars().any(char::is_control) {
             return Err(RevocationError::Name);
         }
-        let old =
-            self.get(&new.subject).filter(|old| keeping == Keeping::WhileThereIsSpace || old.until > new.at);
+        let old = self.get(&new.subject).filter(|old| keeping != Keeping::UntilEnd || old.until > new.at);
         let merged = match old {
             Some(old) => {
                 let both = old.issued_before_at(new.at).zip(new.issued_before);
                 Revocation {
                     issued_before: both.map(|(old, new)| old.max(new)),
-                    until: old.until.max(new.until),
+                    until: match keeping {
+                        Keeping::WithPermanentSignOuts => old.end_with(&new),
+                        Keeping::UntilEnd | Keeping::WhileThereIsSpace => old.until.max(new.until),
+                    },
                     ..new
                 }
             }
@@ -203,7 +240,7 @@ impl Revocations {
         match keeping {
             Keeping::UntilEnd if others().count() - ended.len() >= COUNT_MAX => Err(RevocationError::TooMany),
             Keeping::UntilEnd => Ok(ended.into_iter().map(|old| old.subject.clone()).collect()),
-            Keeping::WhileThereIsSpace => {
+            Keeping::WhileThereIsSpace | Keeping::WithPermanentSignOuts => {
                 let mut bytes = others().chain([new]).map(Revocation::size).sum::<usize>();
                 let mut forgotten = BTreeSet::new();
                 while bytes > BYTES_MAX {
@@ -222,6 +259,16 @@ impl Revocations {
         if let Ok(at) = find(&self.all, subject) {
             self.all.remove(at);
             self.version += 1;
+        }
+    }
+
+    /// What they mean for this user.
+    #[must_use]
+    pub fn standing(&self, user: &UserId, now: Timestamp) -> Standing {
+        let Some(revocation) = self.get(&Subject::User(user.to_string())) else { return Standing::default() };
+        Standing {
+            locked_out: revocation.covers(Some(now), None, now),
+            valid_from: Some(revocation.issued_before_at(now).unwrap_or(revocation.at)),
         }
     }
 

@@ -154,3 +154,43 @@ fn invalid_name_is_refused() {
         assert_eq!(added, Err(RevocationError::Name));
     }
 }
+
+/// Ann's standing at this hour, and the end of her revocation, after these revocations as `(issued_before, until)`.
+fn after(revocations: &[(Option<u64>, Timestamp)], hour: u64) -> (bool, Option<u64>, Option<Timestamp>) {
+    let mut all = Revocations::default();
+    for (issued_before, until) in revocations {
+        let new = Revocation { until: *until, ..revocation(user("ann"), *issued_before) };
+        all.add(new, Keeping::WithPermanentSignOuts).unwrap();
+    }
+    let standing = all.standing(&"ann".parse().unwrap(), Timestamp(hour * HOUR));
+    (
+        standing.locked_out,
+        standing.valid_from.map(Timestamp::millis),
+        all.get(&user("ann")).map(|it| it.until),
+    )
+}
+
+#[test]
+fn user_is_locked_out_until_the_end_and_signed_out_for_good() {
+    let (never, end) = (Revocation::NEVER, Timestamp(2 * HOUR));
+    assert_eq!(after(&[], 1), (false, None, None));
+    assert_eq!(after(&[(None, never)], 1_000_000), (true, Some(1), Some(never)));
+    assert_eq!(after(&[(Some(5), never)], 1_000_000), (false, Some(5), Some(never)));
+    assert_eq!(after(&[(None, end)], 1), (true, Some(1), Some(end)));
+    assert_eq!(after(&[(None, end)], 3), (false, Some(2 * HOUR), Some(end)));
+}
+
+#[test]
+fn permanent_sign_out_prolongs_neither_a_lock_out_nor_an_erasures_revocation() {
+    let end = Timestamp(2 * HOUR);
+    let (sign_out, ban, erasure) = ((Some(5), Revocation::NEVER), (None, end), (Some(9), end));
+    for both in [[sign_out, ban], [ban, sign_out]] {
+        assert_eq!(after(&both, 1), (true, Some(1), Some(end)));
+        assert_eq!(after(&both, 3), (false, Some(2 * HOUR), Some(end)));
+    }
+    assert_eq!(after(&[sign_out, erasure], 3), (false, Some(9), Some(end)));
+    let lock_out = (None, Revocation::NEVER);
+    for both in [[sign_out, lock_out], [lock_out, sign_out], [lock_out, ban], [lock_out, erasure]] {
+        assert_eq!(after(&both, 3), (true, Some(1), Some(Revocation::NEVER)));
+    }
+}

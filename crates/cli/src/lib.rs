@@ -84,7 +84,7 @@ pub fn admin_url(address: &str, path: &str) -> String {
 }
 
 impl ConnectArgs {
-    /// For admin ports of this machine, which are named and ask for no token.
+    /// No URLs and no credentials, for admin ports that are named.
     pub const fn nowhere() -> Self {
         Self {
             urls: Vec::new(),
@@ -153,7 +153,7 @@ impl ConnectArgs {
         if token.is_none()
             && let Some(login) = Login::at(&self.urls)
         {
-            // On loopback, or with a certificate, none is needed.
+            // With a certificate, none is needed.
             match login.token(self.roots()).await {
                 Ok(fresh) => token = Some(fresh.into()),
                 Err(error) => eprintln!("the token of `roomkeeper login` is not used: {error:#}"),

@@ -100,8 +100,7 @@ const EXPORT: Route = Route::new(
     "/v1/backup/users/~{user}",
     Role::Admin,
     "Streams everything that the user has stored, as JSON lines.",
-)
-.private();
+);
 const PREVIEW: Route = Route::new(
     Post,
     PREVIEW_PATH,

@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::{
-    Behalf, CentrifugeToken, CentrifugoTokens, Identity, Invalid, Revocations, Sealed, SessionGrant,
-    SessionKey, SessionTokenError, TokenRef, UnknownVoucher, Unverified, Verifier, Vouching,
-    is_session_token,
+    Behalf, CentrifugeToken, CentrifugoTokens, DevTokenHash, Identity, Invalid, Revocations, Sealed,
+    SessionGrant, SessionKey, SessionTokenError, Standing, TokenRef, UnknownVoucher, Unverified, Verifier,
+    Vouching, is_session_token,
 };
 use roomkeeper_cluster::{Clock, JobRegistry, SessionSecret};
 use roomkeeper_protocol::{Cause, Error, ErrorCode};
@@ -60,6 +60,7 @@ pub struct Access {
     session_secrets: watch::Receiver<Arc<Vec<SessionSecret>>>,
     revocations: watch::Receiver<Arc<Revocations>>,
     knows_member: KnowsMember,
+    dev_token: Option<DevTokenHash>,
     refusals: Arc<Refusals>,
 }
 
@@ -78,6 +79,7 @@ impl Access {
             session_secrets: watch::channel(Arc::default()).1,
             revocations: watch::channel(Arc::default()).1,
             knows_member: KnowsMember(Arc::new(|| true)),
+            dev_token: None,
             refusals: Arc::default(),
         }
     }
@@ -96,6 +98,17 @@ impl Access {
     pub fn with_fetch(self, fetch: Fetch) -> Self {
         let tokens = self.tokens.map(|tokens| Tokens::new(tokens.verifier().as_ref().clone(), fetch));
         Self { tokens, ..self }
+    }
+
+    /// Accepts the token of the `roomkeeper dev` that has started this node, on the admin port.
+    #[must_use]
+    pub fn with_dev_token(self, dev_token: Option<DevTokenHash>) -> Self {
+        Self { dev_token, ..self }
+    }
+
+    /// See [`Access::with_dev_token`].
+    pub fn is_dev_token(&self, token: &str) -> bool {
+        self.dev_token.is_some_and(|hash| hash == DevTokenHash::of(token))
     }
 
     /// Lets `follower` catch up before a token is checked.
@@ -138,6 +151,11 @@ impl Access {
     /// Whether the token that a client is known by was revoked since.
     pub fn is_revoked(&self, identity: &Identity) -> bool {
         self.revocations.borrow().revokes(identity, self.now())
+    }
+
+    /// Whether a user is locked out, and from when the user's tokens and devices count.
+    pub fn standing(&self, user: &UserId) -> Standing {
+        self.revocations.borrow().standing(user, self.now())
     }
 
     /// Takes the configured keys, the issuer and the audience from `newer`, if tokens are checked. Clients whose key is gone lose access.

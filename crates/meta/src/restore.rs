@@ -122,7 +122,7 @@ impl Removals {
     /// # Errors
     /// The list is full.
     pub fn revoke(&mut self, revocation: Revocation) -> Result<(), RevocationError> {
-        self.revocations.add(revocation, Keeping::WhileThereIsSpace)
+        self.revocations.add(revocation, Keeping::WithPermanentSignOuts)
     }
 
     /// The writes that replace the `stored` removals with these. They remove no scheduled erasure.

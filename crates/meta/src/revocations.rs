@@ -37,7 +37,11 @@ pub(crate) fn write(revocations: &Revocations) -> Write {
 
 /// Carries out an order. What is refused changes nothing.
 pub(crate) fn change(revocations: &mut Revocations, order: RevocationOrder, format: Format) -> MetaReply {
-    let keeping = if format >= Format(5) { Keeping::WhileThereIsSpace } else { Keeping::UntilEnd };
+    let keeping = match format.0 {
+        ..5 => Keeping::UntilEnd,
+        5..8 => Keeping::WhileThereIsSpace,
+        8.. => Keeping::WithPermanentSignOuts,
+    };
     match order {
         RevocationOrder::Add(revocation) => match revocations.add(revocation, keeping) {
             Ok(()) => MetaReply::Done,

@@ -43,7 +43,8 @@ pub fn registry(node: Node) -> Registry {
 
 /// `GET /metrics`.
 pub fn routes(registry: Registry) -> Routes {
-    let route = Route::new(Get, "/metrics", Role::Viewer, "This node's [metrics](metrics.md).");
+    let route =
+        Route::new(Get, "/metrics", Role::Viewer, "This node's [metrics](metrics.md).").open_on_loopback();
     Routes::default().route(route, show).with_state(Arc::new(registry))
 }
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use futures::future::OptionFuture;
 use nix::sys::stat::{Mode, umask};
-use roomkeeper_auth::Vouching;
+use roomkeeper_auth::{DevTokenHash, Vouching};
 use roomkeeper_backup::{Error as BackupError, Metrics as BackupMetrics, Service};
 use roomkeeper_cluster::{Node, StartError, has_identity};
 use roomkeeper_datadir::SEARCH_FILTERS;
@@ -214,6 +214,9 @@ pub(crate) struct ServeArgs {
     /// gone at once, and the folder's web pages are served at /apps
     #[arg(long, hide = true, value_name = "DIR")]
     dev_apps: Option<PathBuf>,
+    /// The hash of the token by which `dev` uses the admin port
+    #[arg(long, hide = true, value_name = "HASH")]
+    dev_token_hash: Option<DevTokenHash>,
 }
 
 impl ServeArgs {
@@ -368,6 +371,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let app_log = node.app_log().clone();
     let apps = apps(args.dev_apps.is_some(), move |line| app_log.push(line));
     let apps = roomkeeper_sandbox::Options { workers: config.apps.worker_count(), ..apps };
+    let access = access.with_dev_token(args.dev_token_hash);
     let gateway = Gateway::new(node.clone(), hub, config.gateway_with_files(), access, apps)
         .with_centrifuge(centrifuge)
         .with_services(Arc::new(roomkeeper_services::Directory::new(node.clone(), outbound.clone())))

@@ -172,11 +172,10 @@ pub(crate) fn list(nodes: &[NodeId]) -> String {
 
 /// Asks the node at this admin address which settings differ between nodes although they should not.
 pub(crate) async fn compare(connect: &ConnectArgs, cluster: ClusterId, address: &str) -> Result<Vec<String>> {
-    let mut connect = connect.clone();
-    // A loopback address needs no token, and from here it may lead to another cluster.
-    if !address.starts_with("https://") && (connect.is_encrypted() || crate::cli::is_loopback(address)) {
-        connect = ConnectArgs::nowhere();
-    }
+    // One node's wrong setting must not have the token sent in the clear.
+    let is_safe =
+        !connect.is_encrypted() || address.starts_with("https://") || crate::cli::is_loopback(address);
+    let connect = if is_safe { connect.towards(address, true) } else { ConnectArgs::nowhere() };
     let request = connect.operator(COMPARE_TIMEOUT).await?.get(admin_url(address, ROUTE));
     let answer = request.send().await.with_context(|| format!("{address} does not answer"))?;
     let report: Report = admin_answer(answer).await.map_err(anyhow::Error::msg)?.json().await?;

@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
+use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::{Clock, Job, Reads};
 use roomkeeper_owner::host::Owned;
 use roomkeeper_room::Effect;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardCount, ShardId};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
@@ -50,6 +52,8 @@ pub struct Environment {
     pub clock: Clock,
     /// Reads rows.
     pub reads: Reads,
+    /// They tell who is locked out.
+    pub revocations: watch::Receiver<Arc<Revocations>>,
     /// Reaches the receivers.
     pub transport: Arc<dyn Transport>,
     /// Most rooms in the backlog. Further ones wait in the rows until a scan has space for them.
@@ -115,7 +119,9 @@ impl Dispatcher {
         let (reads, transport) = (environment.reads.clone(), environment.transport.clone());
         let backlog = Backlog::new(webhook.notify.map(NotifyOptions::delay), environment.rooms_max);
         let cursors = Cursors::of(&webhook);
-        let jobs = Arc::new(Jobs { cursors, webhook, reads, transport, notified: Mutex::default() });
+        let revocations = environment.revocations.clone();
+        let jobs =
+            Arc::new(Jobs { cursors, webhook, reads, revocations, transport, notified: Mutex::default() });
         let handle =
             Arc::new(Handle { jobs, inbox: Inbox::new(environment.rooms_max), progress: Mutex::default() });
         let mut dispatcher = Self {

@@ -6,11 +6,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::Reads;
 use roomkeeper_owner::host::{Completion, Owned, SubmitError, View};
 use roomkeeper_room::{Command, DeletedRoom, Outcome, Refusal, RowsError};
 use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 use tokio::sync::oneshot;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 pub(crate) use rounds::{Posted, Step};
@@ -91,6 +93,7 @@ pub(crate) struct Jobs {
     pub(crate) webhook: Webhook,
     pub(crate) cursors: Cursors,
     pub(crate) reads: Reads,
+    pub(crate) revocations: watch::Receiver<Arc<Revocations>>,
     pub(crate) transport: Arc<dyn Transport>,
     /// Empty unless the webhook notifies.
     pub(crate) notified: Mutex<Notified>,

@@ -115,6 +115,7 @@ fn environment(rooms: &Rooms, client: Client) -> Environment {
     Environment {
         shards: host.shards(),
         clock: host.clock(),
+        revocations: host.revocations(),
         owned: Arc::new(move |shard| match host.route(shard) {
             Route::Owned(owned) => Some(owned),
             Route::Elsewhere(_) | Route::Electing(_) => None,

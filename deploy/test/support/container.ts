@@ -31,6 +31,7 @@ export class Container implements Operator {
   /** A token for all rooms, signed with this file of the node's set-up. */
   async token(file = "token.key", id = "main"): Promise<string> {
     const key = `${(await this.exec("printenv", "ROOMKEEPER_SETUP_DIR")).trim()}/${file}`;
-    return (await this.roomkeeper("token", "create", "--key", key, "--kid", id, "--sub", "ann", "--rooms", "*", "--actions", "all")).trim();
+    const rights = ["--rooms", "*", "--actions", "create,publish,subscribe,history,presence"];
+    return (await this.roomkeeper("token", "create", "--key", key, "--kid", id, "--sub", "ann", ...rights)).trim();
   }
 }

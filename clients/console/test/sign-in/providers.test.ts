@@ -78,7 +78,7 @@ beforeAll(async () => {
     socket.destroy();
   });
   const proxyUrl = `http://127.0.0.1:${await listen(proxy)}`;
-  const rule = `{ when = { groups = "${groups.at(-1)}" }, rooms = "team.*", actions = "all", cluster_role = "viewer" }`;
+  const rule = `{ when = { groups = "${groups.at(-1)}" }, rooms = "team.*", actions = "all", cluster_role = "operator" }`;
   settings = {
     ROOMKEEPER_AUTH_PROVIDERS: `[{ name = "corp", url = "${issuer}", client_id = "rooms", client_secret = "env:SECRET", rules = [${rule}] }]`,
     ROOMKEEPER_TLS_CA: join(folder, "ca.crt"),
@@ -136,8 +136,8 @@ test("the audit log names the user of the command line's token", async () => {
   await cli("room", "publish", "team.b", "hello");
   await cli("room", "delete", "team.b", "--yes");
   await cli("token", "revoke", "--user", "eve");
-  await expect.poll(() => cli("audit")).toMatch(/corp\.ann \(viewer\).*: done: DELETE \/v1\/rooms\/team\.b/);
-  await expect.poll(() => cli("audit")).toMatch(/corp\.ann \(admin\) from 127\.0\.0\.1: done: POST \/v1\/revocations/);
+  await expect.poll(() => cli("audit")).toMatch(/corp\.ann \(operator\).*: done: DELETE \/v1\/rooms\/team\.b/);
+  await expect.poll(() => cli("audit")).toMatch(/corp\.ann \(operator\) from 127\.0\.0\.1: done: POST \/v1\/revocations/);
 });
 
 test("token explain trusts tls.ca, and names it where it is missing", async () => {

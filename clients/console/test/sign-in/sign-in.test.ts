@@ -14,6 +14,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { binaryUnderTest, environmentWithoutSettings, freePorts } from "../../../../tools/launcher.js";
 import { startNodes } from "../../../typescript/test/support/cluster.js";
 import { launchChromium } from "../../../typescript/test/support/launch.js";
+import { SECRET, sign } from "../../../typescript/test/support/tokens.js";
 import { picture } from "../chromium.js";
 import { startProxy, type Proxy } from "../proxy.js";
 
@@ -54,6 +55,8 @@ beforeAll(async () => {
     launchChromium(),
     startNodes(3, {
       ROOMKEEPER_AUTH_PROVIDERS: `[{ ${config}, rules = [${rule}] }]`,
+      ROOMKEEPER_AUTH_KEYS: "main HS256 env:OPERATORS_KEY",
+      OPERATORS_KEY: SECRET,
       CONSOLE_SECRET: "secret of the console",
       TERMINAL_SECRET: "secret of the terminal",
     }),
@@ -130,10 +133,11 @@ test("a browser signs in at the provider, uses the rooms that the rules grant, s
   const sockets = await connectToAll(page, (await token())!);
   const answers = await sockets.evaluate((all) => all.map(({ answer }) => answer));
   expect(answers.filter((answer) => answer.includes(`"ok"`)), String(answers)).toHaveLength(3);
+  const operator = sign({ sub: "olga", cluster_role: "operator" });
   const begun = Date.now();
   const revoked = await fetch(`http://127.0.0.1:${nodes.port + 2}/v1/revocations`, {
     method: "POST",
-    headers: { "Content-Type": "application/json", "Roomkeeper-Admin": "1" },
+    headers: { Authorization: `Bearer ${operator}`, "Content-Type": "application/json", "Roomkeeper-Admin": "1" },
     body: JSON.stringify({ subject: { user: "corp.ann" } }),
   });
   expect(await revoked.json()).toEqual({ unconfirmed: [] });

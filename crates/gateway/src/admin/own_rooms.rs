@@ -27,15 +27,13 @@ const DELETE: Route = Route::new(
     "/v1/own-rooms/{room}",
     Role::Admin,
     "Deletes a user's own room, such as `~ann:notes`.",
-)
-.private();
+);
 const SET_OPTIONS: Route = Route::new(
     Put,
     "/v1/own-rooms/{room}/options",
     Role::Admin,
     "Changes the limits of a user's own room, as `PATCH /v1/rooms/{room}` does on the client port.",
-)
-.private();
+);
 
 pub(super) fn routes(rooms: Arc<Rooms>) -> Routes {
     Routes::default().route(DELETE, delete).route(SET_OPTIONS, set_options).with_state(rooms)

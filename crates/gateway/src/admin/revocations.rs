@@ -9,7 +9,7 @@ use roomkeeper_cluster::{Node, OperateError};
 use roomkeeper_types::{NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
-/// How long a revocation is kept if the lifetime of tokens is unknown, in milliseconds: a year.
+/// How long the revocation of a token or key is kept if the lifetime of tokens is unknown, in milliseconds: a year.
 const KEPT_MS: u64 = 365 * 24 * 3_600_000;
 
 const LIST: Route = Route::new(
@@ -19,7 +19,7 @@ const LIST: Route = Route::new(
     "The revocations of tokens. `force` is ignored on this path.",
 )
 .with_query(&["force"]);
-const REVOKE: Route = Route::new(Post, "/v1/revocations", Role::Operator, r#"Takes `{"subject": {"user": "ann"}}`, or an `id` or `key` as subject, and optionally `issued_before` and `until` in Unix milliseconds. Returns the `unconfirmed` nodes."#).with_query(&["force"]);
+const REVOKE: Route = Route::new(Post, "/v1/revocations", Role::Operator, r#"Takes `{"subject": {"user": "ann"}}`, or an `id` or `key` as subject, and optionally `issued_before` and `until` in Unix milliseconds. Without `until`, a user's revocation never ends. Returns the `unconfirmed` nodes."#).with_query(&["force"]);
 const UNREVOKE: Route = Route::new(
     Delete,
     "/v1/revocations",
@@ -41,7 +41,7 @@ pub struct Revoke {
     /// Only those issued before then.
     #[serde(default)]
     pub issued_before: Option<Timestamp>,
-    /// From when on new tokens are valid again.
+    /// From when on new tokens are valid again. `None`: never for a user, and otherwise in a year.
     #[serde(default)]
     pub until: Option<Timestamp>,
 }
@@ -63,7 +63,10 @@ async fn revoke(
     Json(Revoke { subject, issued_before, until }): Json<Revoke>,
 ) -> Changed {
     let at = node.clock().now();
-    let until = until.unwrap_or(Timestamp(at.millis().saturating_add(KEPT_MS)));
+    let until = until.unwrap_or(match subject {
+        Subject::User(_) => Revocation::NEVER,
+        Subject::Id(_) | Subject::Key(_) => Timestamp(at.millis().saturating_add(KEPT_MS)),
+    });
     if until <= at {
         return Err(Refused::bad_request("until: expected a time that is still to come"));
     }

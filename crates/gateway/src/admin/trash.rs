@@ -40,11 +40,9 @@ const UNDELETE: Route = Route::new(
     Role::Admin,
     "Brings the room back, under its name or the one in `as`, and returns its `room`, new `life` and `messages`. Repeat it while it answers 202.",
 )
-.with_query(&["as"])
-.private();
+.with_query(&["as"]);
 const PURGE: Route =
-    Route::new(Delete, "/v1/deleted-rooms/{life}", Role::Admin, "Removes the deleted room for good.")
-        .private();
+    Route::new(Delete, "/v1/deleted-rooms/{life}", Role::Admin, "Removes the deleted room for good.");
 
 /// Keeps this node's trash within its bounds until `stop`, and returns the routes for the admin port.
 pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> Routes {

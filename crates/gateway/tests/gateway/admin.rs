@@ -44,7 +44,8 @@ async fn admin_port(listen: &str, access: Access) -> Rest {
             async |Query(_): Query<HashMap<String, u64>>| "[]",
         )
         .route(route(Post, "/v1/nodes/{node}/drain"), async |Path(_): Path<u32>| "done")
-        .route(Route::new(Get, "/v1/content", Role::Admin, "").private(), "text");
+        .route(Route::new(Get, "/v1/content", Role::Admin, ""), "text")
+        .route(route(Get, "/metrics").open_on_loopback(), "text");
     let gateway = Gateway::new(node, hub, config(), access, apps());
     tokio::spawn(gateway.serve_admin(listener, added, CancellationToken::new()));
     Rest::new(&format!("http://{}", SocketAddr::from(([127, 0, 0, 1], port))))
@@ -85,7 +86,7 @@ async fn program_of_the_machine_may_do_everything_on_loopback() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn private_route_takes_its_declared_role_even_on_loopback() {
+async fn route_takes_its_declared_role_even_on_loopback() {
     for (role, status) in [(None, 401), (Some("operator"), 403), (Some("admin"), 200)] {
         let mut port = admin_port("127.0.0.1:0", asking()).await;
         if let Some(role) = role {
@@ -94,6 +95,21 @@ async fn private_route_takes_its_declared_role_even_on_loopback() {
         for method in [Method::GET, Method::HEAD] {
             assert_eq!(port.send(method, "/v1/content", "").await.status, status, "{role:?}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_metrics_and_probes_need_no_token_on_loopback_if_clients_do() {
+    let access = asking().with_dev_token(Some(roomkeeper_auth::DevTokenHash::of("of dev")));
+    let port = admin_port("127.0.0.1:0", access).await.with(CHANGE.0, CHANGE.1);
+    for (path, status) in [("/metrics", 200), ("/healthz", 200), ("/v1/cluster", 401), ("/v1/routes", 401)] {
+        assert_eq!(port.get(path).await.status, status, "{path}");
+    }
+    assert_eq!(port.post("/v1/nodes/3/drain", json!({})).await.status, 401);
+    let viewer = token_with_role(Some("viewer"));
+    for (token, status) in [(viewer.as_str(), 403), ("of another dev", 401), ("of dev", 200)] {
+        let port = port.clone().with("authorization", bearer(token));
+        assert_eq!(port.post("/v1/nodes/3/drain", json!({})).await.status, status, "{token}");
     }
 }
 

@@ -4,7 +4,7 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use crate::apps::{history, publish};
-use crate::common::{Log, Served, one_node, two_nodes};
+use crate::common::{Log, Served, one_node, one_node_with, two_nodes};
 use crate::metrics::until;
 
 pub(crate) async fn export(node: &Served, room: &str) -> String {
@@ -29,6 +29,32 @@ pub(crate) async fn restore_deleted(node: &Served, room: &str, export: &str) {
 
 pub(crate) async fn import(node: &Served, room: &str, export: &str) -> Value {
     node.rest().send(Method::POST, &format!("/v1/rooms/{room}/import"), export).await.body
+}
+
+#[tokio::test(start_paused = true)]
+async fn import_gets_the_access_and_retention_of_a_new_room_and_a_generated_file_states_its_access() {
+    let (_cluster, node) = one_node_with(|config| {
+        config.granted_rooms = vec!["group:*".parse().unwrap()];
+        let rules = json!([{ "rooms": "group:*", "retain": "1h", "retain_messages": 5 }]);
+        config.retention = serde_json::from_value(rules).unwrap();
+    })
+    .await;
+    let file = |options: Value| {
+        let header = json!({ "version": 2, "room": "elsewhere", "created": 1, "first": 1, "next": 1, "options": options });
+        format!("{}\n{}\n", json!({ "export": header }), json!({ "end": { "records": 0 } }))
+    };
+    let refused = import(&node, "group:a", &file(json!({ "presence": true, "proofs": false }))).await;
+    assert!(refused["error"]["message"].as_str().unwrap().starts_with("line 1: options.access"), "{refused}");
+
+    let open = file(json!({ "presence": true, "proofs": false, "access": "token", "retain_messages": 9 }));
+    let imported = import(&node, "group:a", &open).await;
+    assert_eq!(imported["changed_options"], json!({ "access": "granted", "retain_ms": 3_600_000 }));
+    let options =
+        r#""retain_ms":3600000,"retain_messages":9,"presence":true,"proofs":false,"access":"granted""#;
+    assert!(export(&node, "group:a").await.contains(options));
+
+    assert_eq!(import(&node, "lobby", &open).await["changed_options"], json!({}));
+    assert!(export(&node, "lobby").await.contains(r#""access":"token""#));
 }
 
 #[tokio::test(start_paused = true)]

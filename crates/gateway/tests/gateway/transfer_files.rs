@@ -29,7 +29,7 @@ fn sample(size: usize) -> String {
     let message = MessageId([2; 16]);
     let files = format!(r#"[{{"id":"{file}","name":"a.txt","type":"text/plain","size":{size}}}]"#);
     let mut lines = vec![
-        r#"{"export":{"version":3,"room":"elsewhere","created":500,"first":1,"next":2,"options":{"presence":true,"proofs":false}}}"#
+        r#"{"export":{"version":3,"room":"elsewhere","created":500,"first":1,"next":2,"options":{"presence":true,"proofs":false,"access":"token"}}}"#
             .to_owned(),
         format!(
             r#"{{"message":{{"offset":1,"epoch":1,"id":"{message}","from":"ann","time":600,"data":1,"attributes":{{"files":{files}}}}}}}"#

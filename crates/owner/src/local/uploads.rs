@@ -41,10 +41,7 @@ impl LocalRoom {
     ) -> Result<Parcel<Answer>, Error> {
         let Parcel { head: Request { life, step }, bytes } = request;
         let may_create = matches!(step, Step::Begin { .. }) && life.is_none();
-        let target = async |id: FileId| {
-            check_uploader(identity, &self.name)?;
-            self.confine(identity, life, may_create).await.map(|life| Target { identity, life, id })
-        };
+        let target = |id| self.target(identity, life, id, may_create);
         let answer = match step {
             Step::Status(file) => Answer::Upload(self.upload_status(target(file).await?).await?),
             Step::Begin { file, size } => {
@@ -66,6 +63,17 @@ impl LocalRoom {
             Step::Links { files, holder } => Answer::Links(self.links(identity, life, files, &holder).await?),
         };
         Ok(Parcel::bare(answer))
+    }
+
+    async fn target<'i>(
+        &self,
+        identity: &'i Identity,
+        life: Option<LifeId>,
+        id: FileId,
+        may_create: bool,
+    ) -> Result<Target<'i>, Error> {
+        check_uploader(identity, &self.name)?;
+        Ok(Target { identity, life: self.confine(identity, life, may_create).await?, id })
     }
 
     /// It checks all that the log would, so that a node stores no object in S3 for a client that may not upload.

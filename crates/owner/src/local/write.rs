@@ -153,7 +153,7 @@ impl LocalRoom {
         let create = create.filter(|_| publish.room.life.is_none());
         let of_backend =
             (publish.room.life.is_none() && self.is_backend(identity)).then(|| self.name.clone());
-        let done = move |outcome| match (outcome, of_backend) {
+        let done = move |outcome: Result<Outcome, Error>| match (outcome, of_backend) {
             (Ok(Outcome::Refused(Refusal::NotFound)), Some(room)) => {
                 done(Err(errors::not_created_by_backend(&room)));
             }

@@ -17,8 +17,8 @@ use crate::events::Source;
 const LOOK: Duration = Duration::from_millis(300);
 
 /// Goes on until it is dropped. `admin`: the nodes' admin addresses.
-pub(crate) async fn watch_apps(path: PathBuf, admin: Vec<String>) {
-    let (connect, admin) = (ConnectArgs::nowhere(), AdminArgs::at(admin));
+pub(crate) async fn watch_apps(path: PathBuf, connect: ConnectArgs, admin: Vec<String>) {
+    let admin = AdminArgs::at(admin);
     let mut lines = Source::new(&connect, &admin, "/v1/cluster/logs?");
     let (mut seen, mut deployed, mut trouble) = (BTreeMap::new(), BTreeMap::new(), None);
     loop {

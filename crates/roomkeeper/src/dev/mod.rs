@@ -10,6 +10,7 @@ use clap::Args;
 use comfy_table::Table;
 use comfy_table::presets::UTF8_BORDERS_ONLY;
 use reqwest::Method;
+use roomkeeper_auth::DevTokenHash;
 use roomkeeper_client::Roots;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
@@ -59,7 +60,10 @@ pub(crate) async fn run(args: DevArgs) -> Result<()> {
     if let Some(apps) = &args.apps {
         apps.metadata().with_context(|| format!("--apps: cannot read {}", apps.display()))?;
     }
-    let plans: Vec<Plan> = (1..=args.nodes).map(|k| Plan::new(k, &args, &data)).collect();
+    let token = format!("{:032x}", rand::random::<u128>());
+    let plans: Vec<Plan> =
+        (1..=args.nodes).map(|k| Plan::new(k, &args, &data, DevTokenHash::of(&token))).collect();
+    let connect = ConnectArgs { token: Some(token.into()), ..ConnectArgs::nowhere() };
     for plan in &plans {
         plan.check_ports()?;
     }
@@ -102,13 +106,13 @@ pub(crate) async fn run(args: DevArgs) -> Result<()> {
                 let open = asks_for_no_token(&http, &plans).await;
                 show(&plans, &children, open, args.restart_after);
                 let admin: Vec<String> = plans.iter().map(|plan| plan.address(2)).collect();
-                tasks.spawn(enable_proofs(admin.clone()));
+                tasks.spawn(enable_proofs(connect.clone(), admin.clone()));
                 if let Some(path) = args.apps.clone() {
                     println!("\nThe apps of {} are deployed whenever a file is saved.", path.display());
                     for page in pages(&path) {
                         println!("  {}/apps/{page}", plans.first().map(Plan::url).unwrap_or_default());
                     }
-                    tasks.spawn(watch_apps(path, admin));
+                    tasks.spawn(watch_apps(path, connect.clone(), admin));
                 }
             }
             Some(event) = events.recv() => match event {
@@ -161,8 +165,8 @@ fn pages(apps: &Path) -> Vec<String> {
 }
 
 /// So that rooms can have proofs at once. `admin`: the nodes' admin addresses.
-async fn enable_proofs(admin: Vec<String>) {
-    let why = match AdminArgs::at(admin).ask(&ConnectArgs::nowhere(), Method::PUT, "/v1/proof-key").await {
+async fn enable_proofs(connect: ConnectArgs, admin: Vec<String>) {
+    let why = match AdminArgs::at(admin).ask(&connect, Method::PUT, "/v1/proof-key").await {
         Ok(AdminReply::Done) => return,
         Ok(AdminReply::Refused(why)) => why,
         Err(error) => format!("{error:#}"),
@@ -215,7 +219,8 @@ fn show(plans: &[Plan], children: &[Child], open: bool, restart_after: Option<Du
     println!("Ready: {url}\n");
     if !open {
         println!(
-            "Clients need a token (auth.keys): `roomkeeper token create --help` tells how to make one. For what follows\n\
+            "Clients need a token (auth.keys): `roomkeeper token create --help` tells how to make one. What follows needs one\n\
+             with `--rooms '*' --actions all --role admin`:\n\
              \x20 export ROOMKEEPER_TOKEN=…\n"
         );
     }

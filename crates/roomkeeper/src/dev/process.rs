@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use roomkeeper_auth::DevTokenHash;
 use roomkeeper_cluster::StorageBudget;
 use tokio::process::{ChildStdin, Command};
 use tokio::sync::{mpsc, oneshot};
@@ -49,10 +50,11 @@ pub(super) struct Plan {
     pub(super) apps: Option<PathBuf>,
     /// Where the nodes' certificate is.
     pub(super) certificates: Option<PathBuf>,
+    token_hash: DevTokenHash,
 }
 
 impl Plan {
-    pub(super) fn new(node: u16, args: &DevArgs, data: &Path) -> Self {
+    pub(super) fn new(node: u16, args: &DevArgs, data: &Path, token_hash: DevTokenHash) -> Self {
         let port = args.port + 10 * (node - 1);
         Self {
             node,
@@ -61,6 +63,7 @@ impl Plan {
             log: data.join(format!("node{node}.log")),
             apps: args.apps.clone(),
             certificates: args.certificates.then(|| data.to_owned()),
+            token_hash,
         }
     }
 
@@ -120,6 +123,7 @@ impl Child {
         command.arg("--data-dir").arg(&plan.data);
         command.args(["--listen", &plan.address(0), "--listen-peer", &plan.peer()]);
         command.args(["--listen-admin", &plan.address(2), "--zone", &format!("node{}", plan.node)]);
+        command.args(["--dev-token-hash", &plan.token_hash.to_string()]);
         if let Some(apps) = &plan.apps {
             command.arg("--dev-apps").arg(apps);
         }

@@ -17,10 +17,9 @@ use serde::Deserialize;
 use crate::cli::backups::{CUT_PATH, NEWEST_PATH, STEP_PATH};
 
 const CUT: Route =
-    Route::new(Post, CUT_PATH, Role::Admin, "Takes consistent views of all shards, for `backup create`.")
-        .private();
+    Route::new(Post, CUT_PATH, Role::Admin, "Takes consistent views of all shards, for `backup create`.");
 const STEP: Route =
-    Route::new(Post, STEP_PATH, Role::Admin, "Reads a part of those views, in an internal format.").private();
+    Route::new(Post, STEP_PATH, Role::Admin, "Reads a part of those views, in an internal format.");
 const NEWEST: Route = Route::new(
     Put,
     NEWEST_PATH,

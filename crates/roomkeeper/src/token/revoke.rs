@@ -49,9 +49,10 @@ pub(super) struct RevokeArgs {
     /// revoked too
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     issued_before: Option<Timestamp>,
-    /// How long the revocation lasts. Tokens that it has covered stay revoked afterwards
-    #[arg(long, default_value = "365d", value_name = "TIME", value_parser = humantime::parse_duration)]
-    keep: Duration,
+    /// How long the revocation lasts. Tokens that it has covered stay revoked afterwards [default: until `unrevoke` for a user,
+    /// and otherwise 365d]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    keep: Option<Duration>,
     /// Revoke even if a node is unreachable; needed only by nodes of release 0.2
     #[arg(long, hide = true)]
     force: bool,
@@ -105,12 +106,19 @@ fn moment(time: Timestamp) -> String {
 /// Revokes tokens. Exit code 1: refused.
 pub(super) async fn revoke(args: RevokeArgs) -> Result<u8> {
     let subject = args.subject.subject()?;
-    let until = timestamp(SystemTime::now().checked_add(args.keep).unwrap_or(SystemTime::now()));
-    let body = Revoke { subject: subject.clone(), issued_before: args.issued_before, until: Some(until) };
+    let until =
+        args.keep.map(|keep| SystemTime::now().checked_add(keep).map_or(Revocation::NEVER, timestamp));
+    let body = Revoke { subject: subject.clone(), issued_before: args.issued_before, until };
     let path = format!("{PATH}?force={}", args.force);
     let done = match args.issued_before {
-        Some(before) => format!("{subject}: tokens issued before {} are refused", moment(before.min(until))),
-        None => format!("{subject}: all tokens are refused until {}", moment(until)),
+        Some(before) => format!(
+            "{subject}: tokens issued before {} are refused",
+            moment(before.min(until.unwrap_or(before)))
+        ),
+        None => match until {
+            Some(until) => format!("{subject}: all tokens are refused until {}", moment(until)),
+            None => format!("{subject}: all tokens are refused"),
+        },
     };
     let code = tell(args.admin.send(&args.connect, Method::POST, &path, &body).await?, &done)?;
     if code == FINE
@@ -178,7 +186,8 @@ pub(super) async fn list(args: RevocationsArgs) -> Result<u8> {
     let mut table = print::table(["REVOKED", "ISSUED BEFORE", "UNTIL", "BY", "AT"]);
     for Revocation { subject, issued_before, until, by, at } in &all {
         let before = issued_before.map_or_else(|| "any time".to_owned(), moment);
-        let cells = [subject.to_string(), before, moment(*until), by.clone(), moment(*at)];
+        let until = if *until == Revocation::NEVER { "no end".to_owned() } else { moment(*until) };
+        let cells = [subject.to_string(), before, until, by.clone(), moment(*at)];
         table.add_row(cells);
     }
     print::show(&table);

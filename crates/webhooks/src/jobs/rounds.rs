@@ -36,11 +36,20 @@ impl Jobs {
         let name = room.clone();
         let view = owned.view();
         let now = owned.now();
+        let revocations = self.revocations.borrow().clone();
         // A decision reads thousands of rows in a busy room, which is too much for a runtime thread.
         let deciding = self.reads.wait(move || {
             decide(
                 &view,
-                Query { webhook: &jobs.webhook, life, start, rest: rest.as_deref(), users_max, now },
+                Query {
+                    webhook: &jobs.webhook,
+                    revocations: &revocations,
+                    life,
+                    start,
+                    rest: rest.as_deref(),
+                    users_max,
+                    now,
+                },
                 |user| jobs.notified.lock().covered((&name, life), user),
             )
         });
@@ -73,7 +82,8 @@ impl Jobs {
         let view = owned.view();
         let now = owned.now();
         let jobs = self.clone();
-        let checking = self.reads.wait(move || check.run(&view, &jobs.webhook, now));
+        let revocations = self.revocations.borrow().clone();
+        let checking = self.reads.wait(move || check.run(&view, &jobs.webhook, &revocations, now));
         let Checked { mut cleared, replacements } = checking.await.map_err(unreadable)?;
         self.notified.lock().clear(&room, &mut cleared);
         if cleared.is_empty() {

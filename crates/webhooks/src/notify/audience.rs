@@ -6,6 +6,8 @@ use roomkeeper_types::{
     Access, Action, LifeId, NotifyLevel, Offset, ReadMark, SMALL_ROOM_GRANTS, Timestamp, UserId,
 };
 
+use super::query::Query;
+
 /// In a room with at most this many grants, every round with an unread message notifies.
 const TINY_ROOM_GRANTS: u32 = 10;
 
@@ -41,7 +43,9 @@ pub(super) enum Reach {
 /// A user who may be notified now.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Listener<'u> {
-    user: &'u UserId,
+    pub(super) user: &'u UserId,
+    /// See [`roomkeeper_auth::Standing::valid_from`].
+    pub(super) valid_from: Option<Timestamp>,
     /// The first offset that the user may read.
     since: Offset,
     /// Whether ordinary messages notify too.
@@ -115,14 +119,18 @@ impl Audience {
         })
     }
 
-    /// `None`: the user has no access, is muted, or wants no notifications.
+    /// `None`: the user has no access, is locked out or muted, or wants no notifications.
     pub(super) fn listener<'u, R: Rows>(
         &self,
         rows: &R,
         room: &RoomInfo,
         user: &'u UserId,
-        now: Timestamp,
+        Query { revocations, now, .. }: Query<'_>,
     ) -> Result<Option<Listener<'u>>, RowsError> {
+        let standing = revocations.standing(user, now);
+        if standing.locked_out {
+            return Ok(None);
+        }
         let Some(since) = self.since(rows, room.life, user)? else { return Ok(None) };
         let setting = read::notify_setting(rows, room, user)?;
         let default_level = match self {
@@ -132,6 +140,7 @@ impl Audience {
         let level = setting.level_at(default_level, now);
         Ok((level != NotifyLevel::None).then_some(Listener {
             user,
+            valid_from: standing.valid_from,
             since,
             wants_all: level == NotifyLevel::All,
         }))

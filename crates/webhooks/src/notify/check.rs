@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use roomkeeper_auth::Revocations;
 use roomkeeper_room::lineage::copied_end;
 use roomkeeper_room::read::{self, Tail};
 use roomkeeper_room::{CursorId, Rows, RowsError};
@@ -52,6 +53,7 @@ impl Check {
         self,
         rows: &R,
         webhook: &Webhook,
+        revocations: &Revocations,
         now: Timestamp,
     ) -> Result<Checked, RowsError> {
         let Self { life, users, .. } = self;
@@ -75,7 +77,8 @@ impl Check {
         let delay_ms = webhook.notify.unwrap_or_default().delay_ms;
         let first_young = first_since(rows, &room, Timestamp((now.millis() + 1).saturating_sub(delay_ms)))?;
         let audience = Audience::of(&room);
-        let query = Query { webhook, life, start: room.next, rest: None, users_max: usize::MAX, now };
+        let query =
+            Query { webhook, revocations, life, start: room.next, rest: None, users_max: usize::MAX, now };
         let next = Next::Round { start: room.next, wait_from: now };
         let mut draft = Draft::new(rows, &room, query, &audience);
         let mut checked = Checked::default();
@@ -98,11 +101,11 @@ impl Check {
                 tail.completion(other).is_some_and(|at| (copied_end..covered.max(first_young)).contains(&at))
                     && webhook.next_skip(life, other) != Some(other)
             };
-            if let Some(listener) = audience.listener(rows, &room, &user, now)?
+            if let Some(listener) = audience.listener(rows, &room, &user, query)?
                 && let Some(other) = listener.choose(&tail, &room, &news, may_replace)
             {
                 let recipient =
-                    Recipient { replaces: Some(offset), ..Recipient::new(&user, other, &news, covered) };
+                    Recipient { replaces: Some(offset), ..Recipient::new(listener, other, &news, covered) };
                 let completion = tail.completion(other.offset).unwrap_or(other.offset);
                 while !draft.add(recipient.clone(), completion)? {
                     let full = std::mem::replace(&mut draft, Draft::new(rows, &room, query, &audience));

@@ -6,10 +6,10 @@ use std::num::NonZeroUsize;
 use bytes::Bytes;
 use roomkeeper_room::read::{self, CurrentMessage, News, PageQuery, Reason, RoomInfo, Tail, UnreadMessage};
 use roomkeeper_room::{Rows, RowsError};
-use roomkeeper_types::{Direction, Offset, Start, UserId};
+use roomkeeper_types::{Direction, Offset, Start, Timestamp, UserId};
 use serde::{Serialize, Serializer};
 
-use super::audience::Audience;
+use super::audience::{Audience, Listener};
 use super::query::{Next, Query, Rest};
 use super::round::Round;
 use crate::rows::{BATCH_BYTES, counted_bytes};
@@ -41,6 +41,9 @@ pub struct Decision {
 pub struct Recipient {
     /// The user.
     pub user: UserId,
+    /// A device that was registered earlier must not be notified, because the user's tokens were revoked then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub valid_from: Option<Timestamp>,
     /// Why.
     #[serde(serialize_with = "serialize_reason")]
     pub reason: Reason,
@@ -59,9 +62,10 @@ pub struct Recipient {
 }
 
 impl Recipient {
-    pub(super) fn new(user: &UserId, message: UnreadMessage, news: &News, covered: Offset) -> Self {
+    pub(super) fn new(listener: Listener<'_>, message: UnreadMessage, news: &News, covered: Offset) -> Self {
         Self {
-            user: user.clone(),
+            user: listener.user.clone(),
+            valid_from: listener.valid_from,
             reason: message.reason,
             offset: message.offset,
             unread: news.counts.total(),
@@ -102,13 +106,13 @@ pub fn decide<R: Rows>(
     let mut has_more = candidates.len() >= CANDIDATES_MAX;
     let mut considered = None;
     for user in candidates.into_iter().take(CANDIDATES_MAX) {
-        if let Some(listener) = audience.listener(rows, &room, &user, query.now)?
+        if let Some(listener) = audience.listener(rows, &room, &user, query)?
             && let news = listener.news(rows, &mut round.tail, &round.room)?
             && let Some(message) = round.choose(listener, &news, covered(&user))
         {
             let news =
                 if round.room.next < room.next { listener.news(rows, &mut newest, &room)? } else { news };
-            let recipient = Recipient::new(&user, message, &news, round.room.next);
+            let recipient = Recipient::new(listener, message, &news, round.room.next);
             if recipient.unread > 0 && !draft.add(recipient, round.completed[&message.offset])? {
                 has_more = true;
                 break;

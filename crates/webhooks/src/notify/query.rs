@@ -1,5 +1,6 @@
 //! Where a decision starts, and where the next one continues.
 
+use roomkeeper_auth::Revocations;
 use roomkeeper_types::{LifeId, Offset, Timestamp, UserId};
 
 use crate::webhook::Webhook;
@@ -9,6 +10,8 @@ use crate::webhook::Webhook;
 pub struct Query<'a> {
     /// A notifying webhook.
     pub webhook: &'a Webhook,
+    /// They tell who is locked out.
+    pub revocations: &'a Revocations,
     /// The room.
     pub life: LifeId,
     /// The first pending offset.

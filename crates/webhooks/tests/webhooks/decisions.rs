@@ -1,5 +1,6 @@
 //! Whom a round notifies, and about which message, decided from the rows without a dispatcher.
 
+use roomkeeper_auth::{Keeping, Revocation, Revocations, Subject};
 use roomkeeper_room::{Authority, Command, Describe, Payload, read};
 use roomkeeper_types::{
     Access, Action, Actions, Attributes, ItemKind, NotifyLevel, Offset, Since, StreamStep, Timestamp,
@@ -15,6 +16,7 @@ const NOBODY: [&str; 0] = [];
 /// Follows a room's rounds, as a dispatcher would.
 struct Rounds {
     start: Offset,
+    revocations: Revocations,
 }
 
 /// A decision, and the rows that it has read.
@@ -25,7 +27,7 @@ struct Counted {
 
 impl Rounds {
     fn new() -> Self {
-        Self { start: Offset::FIRST }
+        Self { start: Offset::FIRST, revocations: Revocations::default() }
     }
 
     /// All decisions of the next round, this many seconds from now.
@@ -38,6 +40,7 @@ impl Rounds {
             let rows = chat.node.snapshot();
             let query = Query {
                 webhook: &chat.webhook,
+                revocations: &self.revocations,
                 life,
                 start: self.start,
                 rest: rest.as_ref(),
@@ -87,6 +90,22 @@ async fn levels_mutes_and_cursors_decide_who_is_named() {
     chat.say("ann", "three");
     let named = ["bob Message three", "cat Mention two", "eve Message three", "fay Message three"];
     assert_eq!(rounds.after(&chat, 10).await, named);
+}
+
+#[tokio::test(start_paused = true)]
+async fn locked_out_user_is_not_named_and_a_signed_out_one_is_with_the_time() {
+    let chat = Chat::of(&["bob", "cat", "dan"]).await;
+    let mut rounds = Rounds::new();
+    let at = chat.node.now();
+    for (user, issued_before) in [("bob", None), ("cat", Some(at))] {
+        let subject = Subject::User(user.to_owned());
+        let revocation = Revocation { subject, issued_before, until: Revocation::NEVER, by: "op".into(), at };
+        rounds.revocations.add(revocation, Keeping::WithPermanentSignOuts).unwrap();
+    }
+    chat.say_with("ann", "one", &mention(&["bob"]));
+    let decision = rounds.decisions(&chat, 10).await.remove(0).decision;
+    let named: Vec<_> = decision.recipients.iter().map(|it| (it.user.as_str(), it.valid_from)).collect();
+    assert_eq!(named, [("cat", Some(at)), ("dan", None)]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -285,6 +285,7 @@ impl Fixture {
             owned: Arc::new(move |_| owner.lock().clone().map(|owner| owner as Owned)),
             clock: self.shard.clock.clone(),
             reads: Reads::default(),
+            revocations: tokio::sync::watch::channel(Arc::default()).1,
             transport: self.receiver.clone(),
             rooms_max: self.rooms_max,
         };

@@ -12,6 +12,7 @@ mod limits;
 mod lists;
 mod manage;
 mod matrix;
+mod members;
 mod narrower;
 mod plain_http;
 mod providers;
@@ -54,8 +55,18 @@ fn scope(rooms: &str, actions: &[&str]) -> Value {
 
 const EVERYTHING: [&str; 7] = ["publish", "subscribe", "history", "create", "delete", "presence", "manage"];
 
-/// A token that may do everything with all shared rooms.
+/// A token that may do everything with all shared rooms. Its role lets it create open rooms by using them.
 fn master(user: &str) -> String {
+    let scopes = scope("*", &EVERYTHING);
+    let claims = json!({ "sub": user, "exp": now() + 600, "scopes": scopes, "cluster_role": "viewer" });
+    SigningKey::read(KEY)
+        .unwrap()
+        .sign(&"k".parse().unwrap(), &serde_json::from_value(claims).unwrap())
+        .unwrap()
+}
+
+/// The same without a role.
+fn backend(user: &str) -> String {
     token(user, scope("*", &EVERYTHING))
 }
 

@@ -8,6 +8,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 
+#[derive(Clone)]
 pub(crate) struct Rest {
     base: String,
     client: Client<HttpConnector, Full<Bytes>>,
