@@ -275,6 +275,7 @@ components:
               user: {type: string}
               actions: {$ref: "#/components/schemas/Actions"}
         if_missing: {description: "If the room exists, change nothing and succeed.", type: boolean}
+        by: {description: "The user for whom a token with `manage` invites. A new member must not have blocked that user.", type: string}
     join:
       type: object
       additionalProperties: false
@@ -337,6 +338,7 @@ components:
         actions: {$ref: "#/components/schemas/Actions"}
         since: {enum: [beginning, now]}
         unread: {description: "`false`: a new member starts with nothing unread.", type: boolean, default: true}
+        by: {description: "The user for whom a token with `manage` invites. A new member must not have blocked that user.", type: string}
     revoke:
       type: object
       additionalProperties: false

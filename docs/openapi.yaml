@@ -463,6 +463,49 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Badges"}
         default: {$ref: "#/components/responses/Refused"}
+  /v1/users/{user}:
+    parameters:
+      - {name: user, in: path, required: true, schema: {$ref: "#/components/schemas/User"}}
+    get:
+      operationId: showUser
+      tags: [conversations]
+      summary: Shows whom a user has blocked, and whether the user is locked out.
+      responses:
+        "200":
+          description: What the cluster knows of the user.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/UserState"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/users/{user}/blocks/{other}:
+    parameters:
+      - {name: user, in: path, required: true, schema: {$ref: "#/components/schemas/User"}}
+      - {name: other, in: path, required: true, schema: {$ref: "#/components/schemas/User"}}
+    put:
+      operationId: block
+      tags: [conversations]
+      summary: Blocks another user in all rooms. Safe to repeat.
+      responses:
+        "200":
+          description: The list is stored.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/BlockChanged"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+    delete:
+      operationId: unblock
+      tags: [conversations]
+      summary: Removes a block. Safe to repeat.
+      responses:
+        "200":
+          description: The list is stored.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/BlockChanged"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/search:
     parameters:
       - {$ref: "#/components/parameters/room"}
@@ -1276,6 +1319,7 @@ components:
               user: {$ref: "#/components/schemas/User"}
               actions: {$ref: "#/components/schemas/Actions"}
         if_missing: {description: "If the room exists, change nothing and succeed.", type: boolean}
+        by: {description: "The user for whom a token with `manage` invites. A new member must not have blocked that user.", $ref: "#/components/schemas/User"}
     Created:
       type: object
       required: [owner, epoch, life]
@@ -1397,6 +1441,18 @@ components:
         actions: {description: "The default is publish, subscribe, history and presence.", $ref: "#/components/schemas/Actions"}
         since: {description: "`now` hides all before a new grant; `beginning` shows all that the granting user sees.", enum: [beginning, now]}
         unread: {description: "`false`: a new member starts with nothing unread.", type: boolean, default: true}
+        by: {description: "The user for whom a token with `manage` invites. A new member must not have blocked that user.", $ref: "#/components/schemas/User"}
+    UserState:
+      type: object
+      required: [blocked, locked_out]
+      properties:
+        blocked: {description: The oldest block first., type: array, items: {$ref: "#/components/schemas/User"}}
+        locked_out: {description: Whether even a new token of the user is refused., type: boolean}
+        valid_from: {description: The user's earlier tokens and devices do not count., $ref: "#/components/schemas/Time"}
+    BlockChanged:
+      type: object
+      properties:
+        pending: {description: "The change is stored, but some shards do not apply it yet.", type: boolean}
     Revoke:
       type: object
       additionalProperties: false

@@ -360,6 +360,14 @@ impl Identity {
         own.has(Action::Create) && (!self.only_opens || own.has(Action::Manage))
     }
 
+    /// Whether it has `manage` in every room that belongs to no user.
+    #[must_use]
+    pub fn manages_all_rooms(&self) -> bool {
+        let is_whole = |scope: &Scope| scope.rooms.as_str() == "*" && scope.actions.has(Action::Manage);
+        self.manages_shared_rooms()
+            && !matches!(&self.reach, Reach::Scopes(scopes) if !scopes.iter().any(is_whole))
+    }
+
     /// Whether the room may be seen in lists, and its place and size asked for.
     #[must_use]
     pub fn sees(&self, room: &RoomName) -> bool {

@@ -217,7 +217,7 @@ impl Client {
     /// [unknown](Error::is_unknown) outcome it is not sent again, because that could undo another client's change.
     pub async fn grant(&self, room: &RoomName, grant: NewGrant) -> Result<Offset, Error> {
         let NewGrant { user, actions, since, unread } = grant;
-        let grant = current::Grant { room: RoomRef::default(), user, actions, since, unread };
+        let grant = current::Grant { room: RoomRef::default(), user, actions, since, unread, by: None };
         self.change_grant(room, &Command::Grant(grant)).await
     }
 

@@ -123,8 +123,11 @@ impl Part {
             Table::Tell | Table::Staging => None,
             // A webhook needs the name, so that its receiver can delete the room too.
             Table::Deleted => None,
+            // Deleting a user's block list empties its copies, and its pending change goes once they are empty.
+            Table::Blocks | Table::BlockChange => None,
             // These hold only hashes and positions.
             Table::Tree
+            | Table::BlockSource
             | Table::Refusal
             | Table::Tombstone
             | Table::Lineage

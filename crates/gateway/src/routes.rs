@@ -8,7 +8,7 @@ use axum::body::to_bytes;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get, head, post};
+use axum::routing::{any, get, head, post, put};
 use http::header::{
     ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
@@ -17,8 +17,8 @@ use roomkeeper_admin::Routes;
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_owner::metrics::{Asked, Outcome, ServedBy};
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
-use roomkeeper_relay::SEARCHED_ROOMS_PATH;
 use roomkeeper_relay::link::{CHANNEL_PATH, FILES_PATH, LINK_PATH, MIRRORS_PATH, SUMMARIES_PATH};
+use roomkeeper_relay::{BLOCK_COPIES_PATH, SEARCHED_ROOMS_PATH};
 use roomkeeper_relay::{CONNECTION_HEADER, USER_HEADER};
 use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
 use tokio::time::Instant;
@@ -32,7 +32,7 @@ use crate::http::commands::Form;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
 use crate::http::response::{error_with, refused};
-use crate::http::{badges, commands, manage, proofs, search, sessions, show, sign_in, transfer};
+use crate::http::{badges, commands, manage, proofs, search, sessions, show, sign_in, transfer, users};
 use crate::origins::check_near;
 use crate::socket::handshake;
 use crate::{events, fallback, link};
@@ -41,6 +41,8 @@ const ROOMS: &str = "/v1/rooms";
 const ROOM: &str = "/v1/rooms/{room}";
 const SEARCH: &str = "/v1/search";
 const UNREAD: &str = "/v1/unread";
+const USER: &str = "/v1/users/{user}";
+const BLOCK: &str = "/v1/users/{user}/blocks/{other}";
 const CURSOR: &str = "/v1/rooms/{room}/cursors/{consumer}";
 const ROWS: &str = "/v1/rooms/{room}/rows";
 const EXPORT: &str = "/v1/rooms/{room}/export";
@@ -72,6 +74,8 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(SEARCH, post(search::across_rooms))
         .route(UNREAD, post(badges::count))
         .route(ROOM, get(show::show).patch(manage::set_options))
+        .route(USER, get(users::show))
+        .route(BLOCK, put(users::set_block).delete(users::set_block))
         .route(CURSOR, get(show::cursor))
         .route(ROWS, get(manage::rows))
         .route(EXPORT, get(transfer::export))
@@ -130,6 +134,7 @@ pub(crate) fn link(edge: Arc<Edge>) -> Router {
         .route(&format!("{SUMMARIES_PATH}/{{shard}}"), post(link::summaries))
         .route(&format!("{FILES_PATH}/{{room}}"), post(files::relayed_step))
         .route(SEARCHED_ROOMS_PATH, post(search::index_announced))
+        .route(&format!("{BLOCK_COPIES_PATH}/{{shards}}"), post(users::store_copies))
         .merge(centrifuge::link_paths())
         .with_state(edge.clone());
     client(edge).merge(channels).layer(map_response(word_refusal))
@@ -340,7 +345,8 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
         (&Method::GET, ROOMS) => CommandKind::Rooms,
         (&Method::POST, SEARCH) => CommandKind::Search,
         (&Method::POST, UNREAD) => CommandKind::Unread,
-        (&Method::GET, PROOFS) => CommandKind::History,
+        (&Method::GET, PROOFS | USER) => CommandKind::History,
+        (&Method::PUT | &Method::DELETE, BLOCK) => CommandKind::Publish,
         (&Method::POST, SESSIONS | SESSION) => CommandKind::Publish,
         (&Method::DELETE, SESSION) => CommandKind::Delete,
         _ => return None,

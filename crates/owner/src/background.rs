@@ -20,11 +20,12 @@ impl Rooms {
 
     /// Give each job its own task, so that none delays fan-out.
     pub fn background_jobs(self: &Arc<Self>) -> Vec<BoxFuture<'static, ()>> {
-        let jobs: [fn(Arc<Self>) -> BoxFuture<'static, ()>; 5] = [
+        let jobs: [fn(Arc<Self>) -> BoxFuture<'static, ()>; 6] = [
             |rooms| Box::pin(async move { rooms.hub.run(rooms.host.clock()).await }),
             |rooms| Box::pin(async move { rooms.limiter.sweep().await }),
             |rooms| Box::pin(async move { rooms.searches.sweep().await }),
             |rooms| Box::pin(async move { rooms.access.follow_providers().await }),
+            |rooms| Box::pin(async move { rooms.copy_blocks().await }),
             |rooms| Box::pin(async move { rooms.write_audit_log().await }),
         ];
         jobs.map(|job| job(self.clone())).into()

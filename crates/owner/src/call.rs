@@ -258,7 +258,11 @@ impl Rooms {
     }
 
     /// Waits for another node, unless it is silent or the room has had a newer owner for a while.
-    async fn relay<T>(&self, owner: &Owner, relaying: impl Future<Output = Relayed<T>>) -> Relayed<T> {
+    pub(crate) async fn relay<T>(
+        &self,
+        owner: &Owner,
+        relaying: impl Future<Output = Relayed<T>>,
+    ) -> Relayed<T> {
         let replaced = async {
             route_after(self.host.as_ref(), owner.shard, owner.epoch).await;
             sleep(FORMER_OWNER_GRACE).await;

@@ -9,6 +9,7 @@
 // The operations.
 mod audit_writer;
 mod background;
+mod blocks;
 mod channel;
 mod feeder;
 mod file_steps;

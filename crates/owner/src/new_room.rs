@@ -48,7 +48,7 @@ impl GatewayConfig {
 }
 
 /// The number of messages that one of the product's own rooms keeps for its user. Their readers rely on it.
-fn fixed_retention(room: &RoomName) -> Option<u64> {
+pub(crate) fn fixed_retention(room: &RoomName) -> Option<u64> {
     room.user()?;
     match room.as_str().split_once(':')?.1 {
         "blocks" | "devices" => Some(1),

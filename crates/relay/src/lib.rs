@@ -7,6 +7,7 @@
 //! Absent here: which node to ask, and when to try again. The crate `owner` decides that.
 
 mod across;
+mod blocks;
 mod channel;
 mod commands;
 mod connect;
@@ -17,6 +18,7 @@ mod outcome;
 mod peers;
 mod searched_rooms;
 
+pub use blocks::BLOCK_COPIES_PATH;
 pub use channel::Channel;
 pub use commands::{APP_FAILED, Failure};
 pub use connect::{Destination, Directory, PeerAddress, RELAY_HEADER, socket_url};

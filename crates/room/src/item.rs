@@ -5,6 +5,7 @@ use roomkeeper_types::{
     UserId, Via,
 };
 
+use crate::entry::command::blocks::BlockList;
 use crate::entry::command::{Payload, PayloadKind};
 
 /// A stored or held message.
@@ -80,6 +81,12 @@ impl Item {
     #[must_use]
     pub fn author(&self) -> Option<&UserId> {
         self.attributes().is_authored(self.via, self.has_data()).then_some(&self.from)
+    }
+
+    /// Whether one of these users has sent it. A room may have the name of a user.
+    #[must_use]
+    pub fn is_from(&self, blocked: &BlockList) -> bool {
+        self.via == Via::Client && blocked.contains(&self.from)
     }
 
     /// What it marks as read for its author.

@@ -43,7 +43,9 @@ pub use entry::{command, due, quotas};
 pub use restore::{later_tombstones, offline};
 pub use tables::{keys, lineage};
 
+pub use apply::access::blocks::{block_room, blocker_of};
 pub use apply::access::grants::{GRANTS_MAX, is_notice_room, notice_room};
+pub use apply::access::pairs::granted_actions;
 pub use apply::access::rights::{Act, Rights};
 pub use apply::conversation::notify::SETTINGS_MAX;
 pub use apply::conversation::restrictions::RESTRICTIONS_MAX;
@@ -57,6 +59,7 @@ pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use entry::app_fence::AppFence;
 pub use entry::authority::Authority;
 pub use entry::codec::CommandError;
+pub use entry::command::blocks::{BlockCopy, BlockList, Blocks};
 pub use entry::command::conversation::{CreateConversation, Describe, Notify, Restrict};
 pub use entry::command::file::{
     APPEND_BYTES_MAX, FileKey, NewUpload, OBJECT_BYTES_MAX, PIECE_BYTES, PIECES_MAX, Piece, PieceContent,

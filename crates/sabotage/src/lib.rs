@@ -53,6 +53,10 @@ bugs! {
     HeapNotFlushed = "heap_not_flushed",
     /// A follower does not store a room's first message, although the room's row counts and hashes it.
     FollowerLosesValue = "follower_loses_value",
+    /// An owner forgets a change of a block list although the other nodes' shards have not got it.
+    DroppedBlockEvent = "dropped_block_event",
+    /// A shard keeps the older of two copies of a block list.
+    OlderBlocksWin = "older_blocks_win",
     /// Votes are kept in memory only.
     VoteNotKept = "vote_not_kept",
     /// Known message ids are forgotten with the owner that stored them.

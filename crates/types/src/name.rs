@@ -100,6 +100,12 @@ impl RoomName {
         Some(user)
     }
 
+    /// The user whose private room it is.
+    #[must_use]
+    pub fn owner(&self) -> Option<UserId> {
+        self.user()?.replace("%3A", ":").replace("%25", "%").parse().ok()
+    }
+
     /// What the names of a user's private rooms begin with: `~user:`.
     #[must_use]
     pub fn private_prefix(user: &UserId) -> String {

@@ -27,6 +27,7 @@ const BEHIND: Position = Position {
     read: Offset(0),
     replies: None,
     granted: None,
+    hidden: None,
 };
 
 /// Ann's line in a room of three messages.

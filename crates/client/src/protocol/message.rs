@@ -272,7 +272,7 @@ released! {
         placement: Option<Placement>,
         /// The app that handles what is published there; `None`: the one that its name begins with, if there is one.
         app: Option<AppName>,
-    } + conversation + if_missing;
+    } + conversation + if_missing + by;
 
     /// A room was created.
     struct CreateOk {

@@ -2,7 +2,7 @@
 //!
 //! Only its size counts. Work that depends on the room's rows is bounded and charged when it is [applied](roomkeeper_room::work).
 
-use roomkeeper_room::{Command, DueKind};
+use roomkeeper_room::{Blocks, Command, DueKind};
 
 /// An account with at most this many units waiting is light. That is 16 short messages, or 8 KiB.
 pub(super) const LIGHT_UNITS: u64 = 16;
@@ -38,6 +38,9 @@ fn items(command: &Command) -> usize {
             PART_ITEMS
         }
         Command::Sweep(dues) => dues.len(),
+        Command::Blocks(Blocks::Store(copies)) => copies.len(),
+        Command::Blocks(Blocks::Delivered(versions)) => versions.len(),
+        Command::Blocks(Blocks::Migrate { rooms, .. }) => rooms.len(),
         Command::Erase(_) | Command::Index(_) | Command::Trim(_) | Command::Import(_) => PART_ITEMS,
         Command::Create(_)
         | Command::Delete(_)

@@ -16,5 +16,6 @@ pub(crate) mod sessions;
 pub(crate) mod show;
 pub(crate) mod sign_in;
 pub(crate) mod transfer;
+pub(crate) mod users;
 
 pub(crate) use keep_alive::HeadTimer;

@@ -315,6 +315,7 @@ impl Observer for Hub {
                 | Effect::CursorMoved { .. }
                 | Effect::Described { .. }
                 | Effect::SettingChanged { .. }
+                | Effect::BlocksChanged { .. }
                 | Effect::Worked { .. }
                 | Effect::Noticed => {}
             }

@@ -10,8 +10,8 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_room::read::{NameRange, Names, RoomInfo};
 use roomkeeper_room::row::GrantRow;
-use roomkeeper_room::{CursorId, RowsError, read};
-use roomkeeper_types::{Access, Action, LifeId, Offset, RoomName};
+use roomkeeper_room::{CursorId, Item, RowsError, granted_actions, read};
+use roomkeeper_types::{Access, Action, LifeId, Offset, RoomName, UserId};
 
 use super::across::{Across, Answers, Partial};
 use super::cursors::Cursor;
@@ -167,7 +167,7 @@ fn summary(
     let visibility = Reader::new(identity, &info.room).visibility(rows, info.life, info.options.access)?;
     let info = visibility.narrow(info);
     let actions = match info.options.access {
-        Access::Granted => read::grant(rows, info.life, user)?.map(|grant| grant.actions),
+        Access::Granted => granted_actions(rows, &info, user)?,
         Access::Token => None,
     };
     let count = ask.page.unwrap_or_default() as usize;
@@ -176,7 +176,7 @@ fn summary(
     visibility.conceal(rows, info.life, &mut items)?;
     let id = ask.consumer.clone().map(|consumer| CursorId { user: user.clone(), consumer });
     let cursor = id.map(|id| Cursor::read(rows, tails, &info, &id)).transpose()?;
-    let last = if ask.last { read::last_message(rows, &info)? } else { None };
+    let last = if ask.last { last_message(rows, tails, &info, user)? } else { None };
     let mut last = last.map(to_protocol);
     // A call's result repeats its answer, which may have begun before the grant.
     visibility.conceal(rows, info.life, last.as_mut_slice())?;
@@ -194,6 +194,25 @@ fn summary(
         last,
         retain_ms: info.options.retain_ms,
     })
+}
+
+/// The room's last message, or the last one before it that is from a sender whom the user has not blocked.
+fn last_message(
+    rows: &View,
+    tails: &Tails,
+    room: &RoomInfo,
+    user: &UserId,
+) -> Result<Option<Item>, RowsError> {
+    let last = read::last_message(rows, room)?;
+    let blocked = read::blocked(rows, user)?;
+    if !last.as_ref().is_some_and(|last| last.is_from(&blocked)) {
+        return Ok(last);
+    }
+    let offset = tails.with(room.life, |tail| {
+        tail.advance(rows, read::life(rows, room.life)?.as_ref().unwrap_or(room))?;
+        tail.last_offset(rows, room, &blocked)
+    })?;
+    offset.map_or(Ok(None), |offset| read::edited_message(rows, room, offset))
 }
 
 /// Where a list continues if its sources have examined names up to these.

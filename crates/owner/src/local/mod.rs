@@ -4,6 +4,7 @@ mod across;
 mod admission;
 mod app_rows;
 mod badges;
+mod blocks;
 mod checked;
 mod conversation;
 mod create;
@@ -45,6 +46,7 @@ use crate::host::{Owned, SubmitError, View};
 use crate::limits::{Bill, Pause, Payer};
 use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
+use blocks::Invitation;
 use limits::LastDenial;
 
 pub use app_rows::RowsQuery;
@@ -306,6 +308,7 @@ impl LocalRoom {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
             Command::Commit(commit) => Reply::Commit(self.commit(identity, commit).await?),
             Command::Grant(grant) => {
+                self.check_invitation(identity, grant.by, Invitation::Grant(grant.user.clone())).await?;
                 let actions = grant.actions.unwrap_or(Actions::MEMBER);
                 let change = GrantChange { user: grant.user, actions, since: grant.since };
                 Reply::Grant(self.change_grant(identity, grant.room.life, change, grant.unread).await?)
@@ -339,7 +342,14 @@ impl LocalRoom {
                 Reply::Links(self.links(identity, links.room.life, links.files, &holder).await?)
             }
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
-            Command::Create(create) => Reply::Create(self.create(identity, create).await?),
+            Command::Create(create) => {
+                if let Some(members) = &create.conversation.members {
+                    let members =
+                        Invitation::Members(members.iter().map(|member| member.user.clone()).collect());
+                    self.check_invitation(identity, create.by.clone(), members).await?;
+                }
+                Reply::Create(self.create(identity, create).await?)
+            }
             Command::Delete(room) => {
                 self.delete_for(identity, from, room.life).await.map(|()| Reply::Delete)?
             }

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Error, SummaryArgs};
-use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{self, Growth, RoomInfo, Tail};
+use roomkeeper_room::{BlockList, RowsError};
 use roomkeeper_types::{RoomName, ShardId, Timestamp, UserId};
 use tokio::time::Instant;
 
+use super::blockers::Blockers;
 use super::conversation::SentConversation;
 use super::parts::{read_position, read_preview, state_of};
 use super::user_filter::UserFilter;
@@ -35,6 +36,7 @@ pub(super) struct Memory {
     tail: Tail,
     /// Whether a job has read the room.
     is_known: bool,
+    is_pair: bool,
     /// Whether the tail has begun again because the room was rewritten, and the lines have yet to ask.
     awaits_asks: bool,
     state: Option<RoomState>,
@@ -44,6 +46,7 @@ pub(super) struct Memory {
     sent: Option<Box<SentConversation>>,
     /// The users for whom each follower has asked. It has no lines of others, so their cursors do not concern it.
     askers: BTreeMap<FollowerId, UserFilter>,
+    blockers: Blockers,
 }
 
 impl Memory {
@@ -67,6 +70,12 @@ impl Memory {
         }
         update.conversation = self.sent.as_mut().map(|sent| Box::new(sent.update_for(follower, interest)));
         update
+    }
+
+    /// Whether a change of this user's blocks may concern a line: their own, or that of their partner in a pair.
+    pub(super) fn may_depend_on_blocks_of(&self, user: &UserId) -> bool {
+        self.askers.values().any(|askers| askers.may_contain(user))
+            || self.conversation().is_some_and(|it| it.member_count == 2 && it.members.contains(user))
     }
 
     fn may_have_lines(&self, follower: FollowerId, user: &UserId) -> bool {
@@ -119,6 +128,8 @@ struct Found {
     positions: Vec<Result<Position, Error>>,
     /// For some of the users whose cursors have moved.
     marks: BTreeMap<UserId, Position>,
+    /// The users whose lines have to ask because of blocks.
+    blocks_concern: Vec<UserId>,
 }
 
 impl Job {
@@ -168,6 +179,9 @@ impl Job {
             self.memory.tail = Tail::default();
         }
         for ((follower, ask), position) in self.asks.drain(..).zip(found.positions.drain(..)) {
+            if let Ok(position) = &position {
+                self.memory.blockers.note(&ask.reader.user, position);
+            }
             self.progress.answers.entry(follower).or_default().push(ask.answer(position));
         }
         Ok(self.report(found))
@@ -220,15 +234,24 @@ impl Job {
             _ if !has_inboxes => None,
             // A first value shows a stream that was abandoned meanwhile.
             Some(preview) if is_unchanged && !is_asked_first => Some(preview.clone()),
-            Some(_) | None => read_preview(rows, &room, &mut self.memory.tail, now)?,
+            Some(_) | None => read_preview(rows, &room, &mut self.memory.tail, &BlockList::default(), now)?,
         };
         let wants_seen = self.interests.values().any(|interest| interest.wants_seen);
         let unchanged = self.unchanged_conversation(&room, growth.as_ref());
         let conversation = unchanged.complete(rows, &room, wants_seen, self.users.union(&self.moved))?;
+        let mut blocks_concern = match is_unchanged {
+            true => Vec::new(),
+            false => self.memory.blockers.concerned(rows, growth.as_ref())?,
+        };
+        // A member's actions depend on the partner's blocks, and on whether the room is still a pair.
+        if (room.is_pair || self.memory.is_pair) && !self.users.is_empty() {
+            blocks_concern.extend(conversation.iter().flat_map(|it| it.members.iter().cloned()));
+        }
         let tail = &mut self.memory.tail;
-        let position = |ask: &Ask| read_position(rows, &room, tail, &ask.reader, ask.consumer.clone());
+        let position = |ask: &Ask| read_position(rows, &room, tail, &ask.reader, ask.consumer.clone(), now);
         let positions = self.asks.iter().map(|(_, ask)| ask).map(position).collect::<Result<_, _>>()?;
-        let marks = self.read_marks(rows, &room)?;
+        let marks = self.read_marks(rows, &room, now)?;
+        self.memory.is_pair = room.is_pair;
         let growth = self.progress.growth.take();
         let has_replies = room.relations.items > room.relations.parts;
         let has_replies_for_all = growth.as_ref().map_or(has_replies, |growth| growth.by_replies.is_everyone);
@@ -241,10 +264,16 @@ impl Job {
             conversation,
             positions,
             marks,
+            blocks_concern,
         })
     }
 
-    fn read_marks(&mut self, rows: &View, room: &RoomInfo) -> Result<BTreeMap<UserId, Position>, RowsError> {
+    fn read_marks(
+        &mut self,
+        rows: &View,
+        room: &RoomInfo,
+        now: Timestamp,
+    ) -> Result<BTreeMap<UserId, Position>, RowsError> {
         let mut marks = BTreeMap::new();
         if self.progress.growth.is_none() || self.memory.awaits_asks {
             // The lines have to ask anyway, and their users pay for the scan.
@@ -260,7 +289,7 @@ impl Job {
             let reader = Reader::member(user.clone());
             let consumer = SummaryArgs::default().consumer();
             // The lines of a user without a grant ask, because their token may need none.
-            if let Ok(position) = read_position(rows, room, &mut self.memory.tail, &reader, consumer)? {
+            if let Ok(position) = read_position(rows, room, &mut self.memory.tail, &reader, consumer, now)? {
                 marks.insert(reader.user, position);
             }
         }
@@ -302,6 +331,8 @@ impl Job {
             None => memory.sent = None,
         }
         let mut users = std::mem::take(&mut self.users);
+        users.extend(found.blocks_concern);
+        marks.iter().for_each(|(user, position)| memory.blockers.note(user, position));
         // The snapshot may be ahead of the effects, and no line may pass a revocation.
         let counts = growth.and_then(|Growth { messages, authors, grantees, in_room, by_replies }| {
             users.extend(grantees);

@@ -9,6 +9,7 @@
 //! - `reading` runs the jobs of those rooms, `compute` makes their reports, and `parts` reads the rows.
 //! - `conversation`: what a room with `meta` or receipts adds for all its users. Other rooms pay nothing for it.
 
+mod blockers;
 mod compute;
 mod conversation;
 mod intake;

@@ -4,12 +4,12 @@ use bytes::Bytes;
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, SummaryArgs, encode_message_json};
 use roomkeeper_room::read::{self, RoomInfo, Tail};
-use roomkeeper_room::{CursorId, RowsError};
-use roomkeeper_types::{Access, Action, ConsumerId, Timestamp};
+use roomkeeper_room::{BlockList, CursorId, RowsError, granted_actions};
+use roomkeeper_types::{Access, Action, ConsumerId, SMALL_ROOM_GRANTS, Timestamp};
 use serde_json::value::RawValue;
 
 use super::value::{LineArgs, Shared};
-use super::wire::{Conversation, Granted, Position, Preview, Replies, RoomState, Settings};
+use super::wire::{Conversation, Granted, Hidden, Position, Preview, Replies, RoomState, Settings};
 use crate::errors;
 use crate::fanout::current_to_protocol;
 use crate::host::View;
@@ -26,8 +26,9 @@ pub(crate) fn read_once(
     let args = LineArgs::from(args);
     let mut tail = Tail::default();
     tail.advance(rows, room)?;
-    let preview = if args.joined { None } else { read_preview(rows, room, &mut tail, now)? };
-    let position = match read_position(rows, room, &mut tail, reader, args.consumer.clone())? {
+    let preview =
+        if args.joined { None } else { read_preview(rows, room, &mut tail, &BlockList::default(), now)? };
+    let position = match read_position(rows, room, &mut tail, reader, args.consumer.clone(), now)? {
         Ok(position) => position,
         Err(error) => return Ok(Err(error)),
     };
@@ -44,9 +45,10 @@ pub(super) fn read_preview(
     rows: &View,
     room: &RoomInfo,
     tail: &mut Tail,
+    blocked: &BlockList,
     now: Timestamp,
 ) -> Result<Option<Preview>, RowsError> {
-    let Some(last) = tail.last(rows, room, now)? else { return Ok(None) };
+    let Some(last) = tail.last(rows, room, blocked, now)? else { return Ok(None) };
     let offset = last.item.offset;
     let json = serde_json::from_slice::<Box<RawValue>>(&encode_message_json(&current_to_protocol(last)));
     let json = json.map_err(|error| RowsError::Io(error.into()))?;
@@ -60,6 +62,7 @@ pub(super) fn read_position(
     tail: &mut Tail,
     reader: &Reader,
     consumer: ConsumerId,
+    now: Timestamp,
 ) -> Result<Result<Position, Error>, RowsError> {
     if reader.is_shut_out() {
         return Ok(Err(forbidden(&whole.room)));
@@ -72,8 +75,8 @@ pub(super) fn read_position(
     let room = visibility.narrow(whole.clone());
     let cursor = CursorId { user: reader.user.clone(), consumer };
     let actions = match access {
-        Access::Granted if reader.needs_grant(access) => Some(visibility.grant),
-        Access::Granted => read::grant(rows, room.life, &reader.user)?.map(|grant| grant.actions),
+        Access::Granted if reader.needs_grant(access) && !room.is_pair => Some(visibility.grant),
+        Access::Granted => granted_actions(rows, &room, &reader.user)?,
         Access::Token => None,
     };
     let news = tail.news(rows, &room, &cursor)?;
@@ -91,7 +94,9 @@ pub(super) fn read_position(
         restricted_until: read::restriction(rows, &room, &reader.user)?,
     };
     let settings = (settings != Settings::default()).then(|| Box::new(settings));
-    let granted = actions.and_then(|_| tail.grant_after_last(&room, &reader.user));
+    let blocked = read::blocked(rows, &reader.user)?;
+    let hidden = (!blocked.is_empty()).then(|| read_hidden(rows, &room, tail, &blocked, now)).transpose()?;
+    let granted = actions.and_then(|_| tail.grant_after_last(&room, &reader.user, &blocked));
     let granted = granted.map(|grant| Box::new(Granted { offset: grant.offset, time: grant.time }));
     Ok(Ok(Position {
         first: room.first,
@@ -103,5 +108,28 @@ pub(super) fn read_position(
         replies,
         settings,
         granted,
+        hidden: hidden.map(Box::new),
     }))
+}
+
+/// `room` is the room as the user sees it.
+fn read_hidden(
+    rows: &View,
+    room: &RoomInfo,
+    tail: &mut Tail,
+    blocked: &BlockList,
+    now: Timestamp,
+) -> Result<Hidden, RowsError> {
+    let mut hidden = Hidden::default();
+    let last = tail.last_offset(rows, room, &BlockList::default())?;
+    if tail.last_offset(rows, room, blocked)? != last {
+        hidden.last = last;
+        hidden.preview = read_preview(rows, room, tail, blocked, now)?;
+    }
+    if room.receipts && room.grants <= SMALL_ROOM_GRANTS {
+        let members = read::grants(rows, room.life, None, SMALL_ROOM_GRANTS as usize)?;
+        hidden.readers =
+            members.into_iter().map(|(user, _)| user).filter(|user| blocked.contains(user)).collect();
+    }
+    Ok(hidden)
 }

@@ -30,6 +30,8 @@ const ASKERS_MAX: usize = 64;
 const ASKS_MAX: usize = 250;
 /// With more changed users, all lines of the room are asked for again.
 const USERS_MAX: usize = 10_000;
+/// With more changed block lists in one entry, all lines of the shard are asked for again.
+const BLOCKERS_MAX: usize = 64;
 
 /// The rooms of one shard in which some node has lines.
 #[derive(Default)]
@@ -107,7 +109,7 @@ struct Room {
 enum Change<'e> {
     Appended(&'e [Item]),
     Trimmed,
-    /// The user's notification setting or restriction has changed.
+    /// The user's notification setting, restriction or blocks have changed.
     OfUser(&'e UserId),
     CursorMoved(&'e UserId),
     Described,
@@ -128,6 +130,8 @@ impl<'e> Change<'e> {
             | Effect::RetentionChanged { room, .. } => Some((room, Self::Rewritten)),
             // A grant's item names its user.
             Effect::AccessChanged { .. } => None,
+            // It names no room.
+            Effect::BlocksChanged { .. } => None,
             Effect::Held { .. }
             | Effect::RolledBack { .. }
             | Effect::Changed { .. }
@@ -244,7 +248,11 @@ impl ReportedRooms {
 
     /// Returns whether a room has become due, or due sooner.
     pub(super) fn note(&mut self, effects: &[Effect]) -> bool {
-        let mut is_due = false;
+        let blockers = effects.iter().filter_map(|effect| match effect {
+            Effect::BlocksChanged { user } => Some(user),
+            _ => None,
+        });
+        let mut is_due = self.note_blocks(&blockers.collect::<Vec<_>>());
         for (name, change) in effects.iter().filter_map(Change::of) {
             let Some(room) = self.rooms.get_mut(name) else { continue };
             let before = room.due();
@@ -255,6 +263,29 @@ impl ReportedRooms {
             }
         }
         is_due
+    }
+
+    /// Visits all rooms, because no index has a user's lines. After the changes of many users, all lines ask instead.
+    fn note_blocks(&mut self, blockers: &[&UserId]) -> bool {
+        if blockers.is_empty() {
+            return false;
+        }
+        for (name, room) in &mut self.rooms {
+            let before = room.due();
+            if blockers.len() > BLOCKERS_MAX {
+                room.note(&Change::Rewritten);
+            } else {
+                for user in blockers {
+                    if room.memory.as_ref().is_none_or(|memory| memory.may_depend_on_blocks_of(user)) {
+                        room.note(&Change::OfUser(user));
+                    }
+                }
+            }
+            if room.due() != before {
+                self.schedule.add(name, room.due());
+            }
+        }
+        true
     }
 
     /// When there is a step again, without a further request or the end of a step.

@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "most fields have the names and the meaning that they have in the protocol")]
 
+use std::borrow::Cow;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use bytes::Bytes;
@@ -66,7 +67,16 @@ impl Shared {
         let conversation = self.conversation.as_deref().unwrap_or(&plain);
         let Settings { notify, restricted_until } = position.settings.as_deref().copied().unwrap_or_default();
         let replies = position.replies.as_deref().cloned().unwrap_or_default();
-        let preview = self.preview.as_ref().filter(|last| !args.joined && last.offset >= position.first);
+        let hidden = position.hidden.as_deref();
+        let preview = match (&self.preview, hidden) {
+            (Some(shared), Some(hidden)) if hidden.last == Some(shared.offset) => hidden.preview.as_ref(),
+            (shared, _) => shared.as_ref(),
+        };
+        let preview = preview.filter(|last| !args.joined && last.offset >= position.first);
+        let mut seen = conversation.seen.as_deref().filter(|_| args.seen).map(Cow::Borrowed);
+        if let Some((seen, hidden)) = seen.as_mut().zip(hidden) {
+            seen.to_mut().retain(|reader, _| !hidden.readers.contains(reader));
+        }
         // Messages and trims since the position was read may have outdated it.
         let granted = position.granted.as_deref().filter(|granted| {
             let is_last = preview.is_none_or(|last| last.offset < granted.offset);
@@ -102,7 +112,7 @@ impl Shared {
         let mut value = Value {
             summary,
             meta: conversation.meta.as_ref().map(|meta| &*meta.0),
-            seen: conversation.seen.as_deref().filter(|_| args.seen),
+            seen: seen.as_deref(),
             last: preview.map(|last| &*last.json),
         };
         let untagged = value.encode();

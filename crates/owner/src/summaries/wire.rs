@@ -141,7 +141,7 @@ pub struct Update {
     /// Whether stored items, its options or its life have changed, which concerns every line.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_rewritten: bool,
-    /// The users whose grant, settings or unread replies have changed, and those whose cursor has moved without a [`Mark`].
+    /// The users whose grant, settings, blocks or unread replies have changed, those for whom new items are hidden, and those whose cursor has moved without a [`Mark`].
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub users: BTreeSet<UserId>,
     /// Whether the last report's preview still holds, and is left out.
@@ -230,6 +230,8 @@ impl PartialEq for Preview {
     }
 }
 
+impl Eq for Preview {}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Answer {
     pub user: UserId,
@@ -258,6 +260,20 @@ pub struct Position {
     /// `None`: the user has no grant, or a message has followed it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub granted: Option<Box<Granted>>,
+    /// `None`: the user has blocked nobody.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hidden: Option<Box<Hidden>>,
+}
+
+/// What a user's blocks take out of the parts that all users share.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hidden {
+    /// The offset of the room's preview, if a blocked user has sent that message.
+    pub last: Option<Offset>,
+    /// What takes its place, for as long as it is the room's preview.
+    pub preview: Option<Preview>,
+    /// The blocked users among those whose cursors `seen` may show.
+    pub readers: Vec<UserId>,
 }
 
 /// Where and when a user's grant was given or last changed.

@@ -485,6 +485,9 @@ pub struct Create {
     /// If the room exists, change nothing and succeed.
     #[serde(skip_serializing_if = "fields::is_default")]
     pub if_missing: bool,
+    /// The user who invites, if a backend acts for one. A new member must not have blocked that user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by: Option<UserId>,
 }
 
 impl Create {
@@ -510,17 +513,18 @@ struct CreateFields {
     #[serde(default, deserialize_with = "codec::members")]
     members: Option<Vec<Member>>,
     if_missing: Option<bool>,
+    by: Option<UserId>,
 }
 
 impl TryFrom<CreateFields> for Create {
     type Error = &'static str;
 
     fn try_from(sent: CreateFields) -> Result<Self, Self::Error> {
-        let CreateFields { room, options, placement, app, access, meta, receipts, members, if_missing } =
+        let CreateFields { room, options, placement, app, access, meta, receipts, members, if_missing, by } =
             sent;
         let conversation = Box::new(Conversation { meta, receipts: receipts.unwrap_or_default(), members });
         let if_missing = if_missing.unwrap_or_default();
-        let create = Self { room, options, placement, app, conversation, if_missing };
+        let create = Self { room, options, placement, app, conversation, if_missing, by };
         match access.is_some_and(|access| access == "granted") && create.access() != Some(Access::Granted) {
             true => Err("access belongs inside options"),
             false => Ok(create),

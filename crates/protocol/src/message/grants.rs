@@ -24,6 +24,9 @@ pub struct Grant {
     /// `false`: a new member starts with nothing unread.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unread: Option<bool>,
+    /// The user who invites, if a backend acts for one. A new member must not have blocked that user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by: Option<UserId>,
 }
 
 /// Remove a user's grant. JSON refuses unknown fields, as a misspelt `user` would remove the sender's.

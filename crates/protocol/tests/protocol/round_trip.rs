@@ -127,6 +127,7 @@ fn command_with_as_few_fields_as_can_be_returns() {
     request_returns(Command::Presence(Presence { room: room.clone(), after: None }));
     request_returns(Command::Rooms(Rooms::default()));
     request_returns(Command::Create(Create::default()));
+    request_returns(Command::Create(Create { by: Some(user("ann")), ..Create::default() }));
     request_returns(Command::Delete(room.clone()));
     request_returns(Command::Grant(Grant {
         room: room.clone(),
@@ -134,6 +135,7 @@ fn command_with_as_few_fields_as_can_be_returns() {
         actions: None,
         since: None,
         unread: Some(false),
+        by: Some(user("ann")),
     }));
     request_returns(Command::Revoke(Revoke::default()));
     request_returns(Command::Grants(Grants::default()));

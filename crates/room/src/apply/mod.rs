@@ -169,7 +169,9 @@ impl<'r, R: Rows> Applier<'r, R> {
             if batch.rules >= Rules::Format5 && budget.defers(&command, &payer) {
                 return Ok(Outcome::Deferred);
             }
+            let first_effect = effects.len();
             let decided = applier.apply_command(stamp, command, own, effects);
+            applier.note_block_changes(stamp.time, effects, first_effect)?;
             let units = payer.extra(applier.overlay.run().meter.units());
             if units > 0 {
                 budget.spend(&payer, units);
@@ -244,6 +246,7 @@ impl<'r, R: Rows> Applier<'r, R> {
                 self.overlay.run().put(key, value.into());
                 Ok(Outcome::Swept)
             }
+            Command::Blocks(step) => self.copy_blocks(stamp.time, step, effects).map_err(Stop::Failed),
             Command::Index(life) => self.extend_index(life),
             Command::CreateConversation(create) => self.create_conversation(stamp, &create, effects),
             Command::Describe(describe) => self.set_description(stamp.time, &describe, effects),

@@ -442,6 +442,11 @@ pub enum Effect {
         /// The user.
         user: UserId,
     },
+    /// The shard's copy of a user's block list has changed.
+    BlocksChanged {
+        /// Whose list it is.
+        user: UserId,
+    },
     /// The option `retain_ms` has changed.
     RetentionChanged {
         /// The room.

@@ -101,12 +101,19 @@ pub fn last_message<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Option<Item>, 
             return Ok(None);
         }
     }
-    let newest = Offset(end.get() - 1);
-    let Some(mut last) = item(rows, room.life, newest)?.filter(|_| newest >= room.first) else {
+    edited_message(rows, room, Offset(end.get() - 1))
+}
+
+/// The message at this offset with the content of its latest edit, unless it is below `room.first`.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn edited_message<R: Rows>(rows: &R, room: &RoomInfo, offset: Offset) -> Result<Option<Item>, RowsError> {
+    let Some(mut message) = item(rows, room.life, offset)?.filter(|_| offset >= room.first) else {
         return Ok(None);
     };
-    apply_latest_edit(rows, room, &mut last)?;
-    Ok(Some(last))
+    apply_latest_edit(rows, room, &mut message)?;
+    Ok(Some(message))
 }
 
 /// Gives a message the content of its latest edit, and returns the time of that edit.

@@ -1,5 +1,6 @@
 //! Reading rooms from a view of the rows.
 
+mod blocks;
 mod conversation;
 mod current;
 mod files;
@@ -20,6 +21,7 @@ use roomkeeper_types::{
     Life, LifeId, MessageId, Offset, RoomName, SMALL_ROOM_GRANTS, ShardId, Timestamp, Via,
 };
 
+pub use blocks::{BlockChange, are_blocks_migrated, block_changes, blocked, newest_block_change};
 pub use conversation::{
     first_members, meta, notify_setting, restriction, restrictions, seen, users_at_level,
 };
@@ -28,7 +30,7 @@ pub use current::{CurrentMessage, PageReader};
 pub(crate) use files::file_row;
 pub use files::{AttachedFile, Folders, embedded_bytes, file, folders, pieces, upload, uploads};
 pub use grants::{grant, granted_names, grants};
-pub use items::{backlog, digest, last_message, message, offset_of, uncounted};
+pub use items::{backlog, digest, edited_message, last_message, message, offset_of, uncounted};
 pub use news::{News, Reason, UnreadMessage};
 pub use page::{Page, PageError, PageQuery, page};
 pub use reactions::ReactionTotal;
@@ -82,6 +84,8 @@ pub struct RoomInfo {
     pub relations: RelationIndex,
     /// How many users have a grant.
     pub grants: u32,
+    /// See [`Tallies::is_pair`](row::Tallies::is_pair).
+    pub is_pair: bool,
     /// Whether members see how far the others have read.
     pub receipts: bool,
     /// Whether it has a [`meta`].
@@ -578,6 +582,7 @@ fn info(life: LifeId, row: RoomRow) -> RoomInfo {
         uncounted: row.tallies.uncounted,
         admin_items: row.tallies.admin_items,
         grants: row.tallies.grants,
+        is_pair: row.tallies.is_pair(),
         receipts: row.conversation.receipts,
         has_meta: row.conversation.has_meta,
         has_mentions_or_threads: row.conversation.has_mentions_or_threads,

@@ -8,8 +8,9 @@ use roomkeeper_types::{Access, MessageId, Offset, ReadMark, UnreadCounts, Unread
 use super::items::backlog;
 use super::tail::{Addressed, Concerned, Tail, sender_of};
 use super::thread::{Thread, replies_to};
-use super::{RoomInfo, cursor};
+use super::{RoomInfo, blocked, cursor};
 use crate::entry::command::CursorId;
+use crate::entry::command::blocks::BlockList;
 use crate::message_log::MessageLog;
 use crate::row::CursorRow;
 use crate::tables::keys;
@@ -73,6 +74,8 @@ pub struct News {
     pub counts: UnreadCounts,
     /// The unread mentions and replies, the newest first.
     pub addressed: Vec<UnreadMessage>,
+    /// The senders whose messages it leaves out. Empty if the user has read all items.
+    pub blocked: BlockList,
 }
 
 impl News {
@@ -108,6 +111,7 @@ impl Tail {
                 read: committed,
                 counts: UnreadCounts::default(),
                 addressed: Vec::new(),
+                blocked: BlockList::default(),
             });
         }
         let start = grant_start(rows, room, user)?;
@@ -115,10 +119,11 @@ impl Tail {
         let reach = if room.may_have_threads() { THREAD_REACH } else { 0 };
         let from = Offset(read.get().saturating_sub(reach)).max(start).next().max(room.first);
         self.reach(rows, room, from)?;
-        let addressed = self.unread_addressed(rows, room, user, from, read)?;
+        let blocked = blocked(rows, user)?;
+        let addressed = self.unread_addressed(rows, room, (user, &blocked), from, read)?;
 
-        let mut counts =
-            UnreadCounts { unread: self.count_unread(rows, room, user, read)?, ..UnreadCounts::default() };
+        let unread = self.count_unread(rows, room, (user, &blocked), read)?;
+        let mut counts = UnreadCounts { unread, ..UnreadCounts::default() };
         for message in &addressed {
             let is_mention = message.reason == Reason::Mention;
             let in_thread = message.thread.is_some();
@@ -127,19 +132,18 @@ impl Tail {
             counts.thread_unread += u64::from(in_thread);
             counts.thread_mentions += u64::from(is_mention && in_thread);
         }
-        Ok(News { committed, read, counts, addressed })
+        Ok(News { committed, read, counts, addressed, blocked })
     }
 
-    /// The examined messages of other senders outside threads, within these offsets. Those above [`News::read`] are unread.
+    /// The examined messages outside threads within these offsets, without the user's own and those of blocked senders. Those above
+    /// [`News::read`] are unread.
     pub fn messages_of_others(
         &self,
         user: &UserId,
+        blocked: &BlockList,
         within: Range<Offset>,
-    ) -> impl DoubleEndedIterator<Item = Offset> {
-        let author = self.authors.get(user);
-        let is_own =
-            move |offset: &Offset| author.is_some_and(|it| it.messages.binary_search(offset).is_ok());
-        self.messages(within).map(|message| message.offset).filter(move |offset| !is_own(offset))
+    ) -> impl DoubleEndedIterator<Item = Offset> + use<'_> {
+        self.messages_without(self.skipped_authors(Some(user), blocked), within)
     }
 
     /// The users whom an examined message mentions or replies to.
@@ -190,7 +194,7 @@ impl Tail {
         let mut can_reach = true;
         loop {
             let answered = from..self.answered_end(user, room.next);
-            if let Some(newest) = self.messages_of_others(user, answered).next_back() {
+            if let Some(newest) = self.messages_of_others(user, &BlockList::default(), answered).next_back() {
                 return Ok(newest);
             }
             if self.start() <= from {
@@ -230,16 +234,17 @@ impl Tail {
         &self,
         rows: &R,
         room: &RoomInfo,
-        user: &UserId,
+        (user, blocked): (&UserId, &BlockList),
         read: Offset,
     ) -> Result<u64, RowsError> {
         let from = read.next().max(room.first);
         let examined = from.max(self.start()).min(room.next)..room.next;
-        let own = self.authors.get(user).map_or(0, |author| {
+        let skipped = self.skipped_authors(Some(user), blocked).into_iter().map(|author| {
             let index = |end: Offset| author.messages.partition_point(|offset| *offset < end);
             index(examined.end) - index(examined.start)
         });
-        let count = (self.messages(examined).len() - own) as u64;
+        let skipped: usize = skipped.sum();
+        let count = (self.messages(examined).len() - skipped) as u64;
         if self.start() <= from {
             return Ok(count);
         }
@@ -252,7 +257,7 @@ impl Tail {
         &mut self,
         rows: &R,
         room: &RoomInfo,
-        user: &UserId,
+        (user, blocked): (&UserId, &BlockList),
         from: Offset,
         read: Offset,
     ) -> Result<Vec<UnreadMessage>, RowsError> {
@@ -275,6 +280,9 @@ impl Tail {
         let mut unread = Vec::new();
         for (&offset, message) in self.addressed.range(within).rev().filter(may_be_unread) {
             let Some(reason) = self.reason(offset, message, user) else { continue };
+            if message.sender.as_ref().is_some_and(|sender| blocked.contains(sender)) {
+                continue;
+            }
             let thread = message.reference.filter(|_| message.in_thread);
             if let Some(root) = thread {
                 if self.threads[&root].is_answered(user, offset, message.time, room.next) {
@@ -309,6 +317,7 @@ impl UnreadReplies {
         let marked = read_mark(rows, room, user, ReadMark::Thread(root))?.max(grant_start(rows, room, user)?);
         let within = marked.next().max(room.first)..room.next;
         let log = MessageLog::new(room.life);
+        let blocked = blocked(rows, user)?;
         let mut thread = Thread::default();
         let mut unread = Self { count: 0, bytes_read: 0 };
         for offset in replies_to(room.life, root).offsets(rows, within, Order::Backward, PAGE_REPLIES_MAX)? {
@@ -320,6 +329,9 @@ impl UnreadReplies {
                 }
                 if sender_of(&reply) == Some(user) {
                     thread.add_reply(&reply);
+                    continue;
+                }
+                if reply.is_from(&blocked) {
                     continue;
                 }
             }

@@ -12,6 +12,7 @@ use roomkeeper_types::{
 use super::RoomInfo;
 use super::current::{CurrentMessage, Detail};
 use super::thread::Thread;
+use crate::entry::command::blocks::BlockList;
 use crate::item::Item;
 use crate::message_log::MessageLog;
 use crate::tables::scan::Order;
@@ -286,13 +287,65 @@ impl Tail {
         self.messages.range(index(within.start.max(self.floor)).min(end)..end).copied()
     }
 
+    /// The examined authors who are `own` or blocked.
+    pub(super) fn skipped_authors(&self, own: Option<&UserId>, blocked: &BlockList) -> Vec<&Author> {
+        if blocked.is_empty() {
+            return own.and_then(|own| self.authors.get(own)).into_iter().collect();
+        }
+        let is_skipped = |user: &UserId| Some(user) == own || blocked.contains(user);
+        self.authors.iter().filter(|(user, _)| is_skipped(user)).map(|(_, author)| author).collect()
+    }
+
+    /// The offsets of [`Tail::messages`] that none of these authors has sent.
+    pub(super) fn messages_without<'t>(
+        &'t self,
+        skipped: Vec<&'t Author>,
+        within: Range<Offset>,
+    ) -> impl DoubleEndedIterator<Item = Offset> + use<'t> {
+        let is_skipped =
+            move |offset: &Offset| skipped.iter().any(|author| author.messages.binary_search(offset).is_ok());
+        self.messages(within).map(|message| message.offset).filter(move |offset| !is_skipped(offset))
+    }
+
+    /// The newest examined message within these offsets that no blocked user has sent.
+    fn newest(&self, blocked: &BlockList, within: Range<Offset>) -> Option<Offset> {
+        self.messages_without(self.skipped_authors(None, blocked), within).next_back()
+    }
+
+    /// The offset of the newest message that is unread for users other than its sender, and that no blocked user has sent.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn last_offset<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        blocked: &BlockList,
+    ) -> Result<Option<Offset>, RowsError> {
+        let mut end = room.next;
+        loop {
+            if let Some(newest) = self.newest(blocked, room.first..end) {
+                return Ok(Some(newest));
+            }
+            // A flood of blocked messages is passed in doubling steps.
+            let examined = self.messages.len();
+            end = end.min(self.covered.start);
+            self.read_backward(rows, room.life, |tail| {
+                tail.messages.len() > 2 * examined || tail.covered.start <= room.first
+            })?;
+            if self.messages.len() == examined {
+                return Ok(None);
+            }
+        }
+    }
+
     /// The offset that completes an examined message: its own, or that of its stream's end.
     #[must_use]
     pub fn completion(&self, offset: Offset) -> Option<Offset> {
         self.stream_openings.get(&offset).map_or(Some(offset), |id| self.stream_ends.get(id).copied())
     }
 
-    /// A preview of the newest message that is unread for users other than its sender.
+    /// A preview of the message at [`Tail::last_offset`].
     ///
     /// # Errors
     /// The rows could not be read.
@@ -300,22 +353,21 @@ impl Tail {
         &mut self,
         rows: &R,
         room: &RoomInfo,
+        blocked: &BlockList,
         now: Timestamp,
     ) -> Result<Option<CurrentMessage>, RowsError> {
-        let newest = |tail: &Self| tail.messages(room.first..room.next).next_back();
-        self.read_backward(rows, room.life, |tail| newest(tail).is_some())?;
-        let Some(message) = newest(self) else { return Ok(None) };
-        let item = MessageLog::new(room.life).item(rows, message.offset)?;
+        let Some(offset) = self.last_offset(rows, room, blocked)? else { return Ok(None) };
+        let item = MessageLog::new(room.life).item(rows, offset)?;
         CurrentMessage::read(rows, room, item, Detail::Preview, now).map(Some)
     }
 
-    /// When a member's grant was given or last changed, unless a message has followed or the item is below `room.first`. A creator's
+    /// When a member's grant was given or last changed, unless a message of an unblocked user has followed or the item is below `room.first`. A creator's
     /// grant has no item, and dates from the room's creation. Reads nothing: [`Tail::last`] has examined the items after the last message.
     #[must_use]
-    pub fn grant_after_last(&self, room: &RoomInfo, member: &UserId) -> Option<Stored> {
+    pub fn grant_after_last(&self, room: &RoomInfo, member: &UserId, blocked: &BlockList) -> Option<Stored> {
         let creation = Stored { offset: Offset::FIRST, time: room.created };
         let grant = self.grants.get(member).copied().unwrap_or(creation);
-        let is_last = self.messages(grant.offset..room.next).next().is_none();
+        let is_last = self.newest(blocked, grant.offset..room.next).is_none();
         (is_last && grant.offset >= room.first).then_some(grant)
     }
 

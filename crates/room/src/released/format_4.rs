@@ -32,6 +32,7 @@ impl Command {
             Self::Trim(_)
             | Self::DeleteAndReport(..)
             | Self::Trash(_)
+            | Self::Blocks(_)
             | Self::FenceApp(_)
             | Self::FenceReadOnly(_) => false,
         }

@@ -131,6 +131,9 @@ fn rename_lives(
         | Table::Tombstone
         | Table::AppFence
         | Table::ReadOnlyFence
+        | Table::Blocks
+        | Table::BlockChange
+        | Table::BlockSource
         | Table::PrivateName => {
             return Ok((key, value));
         }

@@ -15,7 +15,8 @@ use crate::apply::removal::deletions::DeletedRoom;
 use crate::entry::due::DueKind;
 use crate::entry::wire::Reader;
 use crate::row::{
-    CountRow, NameRow, RoomRow, SlotRow, TellRow, decode_uploads, encode_file_bytes, encode_uploads,
+    CountRow, NameRow, RoomRow, SlotRow, TellRow, decode_block_change, decode_uploads, encode_file_bytes,
+    encode_uploads,
 };
 use crate::tables::keys::{self, LIFE_END};
 use crate::tables::scan::{Order, scan_while};
@@ -160,6 +161,8 @@ impl Split {
                 Table::Stamp
                 | Table::AppFence
                 | Table::ReadOnlyFence
+                | Table::Blocks
+                | Table::BlockSource
                 | Table::Refusal
                 | Table::Tombstone
                 | Table::PrivateName => out.shared.push((key, value)),
@@ -169,6 +172,10 @@ impl Split {
                 Table::Granted => {
                     let name = key.splitn(2, |byte| *byte == 0).nth(1).unwrap_or_default();
                     let child = self.child_of(self.parent, &stored_name(&key, name)?);
+                    out.add(child, (key, value));
+                }
+                Table::BlockChange => {
+                    let child = self.child_of(self.parent, &decode_block_change(&key, &value)?);
                     out.add(child, (key, value));
                 }
                 Table::Uploads => self.distribute_uploads(&key, value, &mut out)?,

@@ -3,6 +3,7 @@
 //! `entry/wire.rs`. A row is written in the oldest version that can say all of it.
 
 mod app;
+mod blocks;
 mod conversation;
 mod file;
 mod grant;
@@ -18,6 +19,7 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Offset, Timestamp};
 
 pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
+pub(crate) use blocks::{BlockSourceRow, BlocksRow, decode_block_change, encode_block_change};
 pub use conversation::{Conversation, CreatorKind, SettingCounts};
 pub(crate) use conversation::{
     decode_meta, decode_restriction, decode_setting, encode_meta, encode_restriction, encode_setting,

@@ -133,6 +133,14 @@ pub struct Tallies {
     pub admin_items: u64,
 }
 
+impl Tallies {
+    /// Whether the room has two grants and no manager. A block by one member then keeps the other from writing.
+    #[must_use]
+    pub fn is_pair(&self) -> bool {
+        self.grants == 2 && self.managers == 0
+    }
+}
+
 impl RoomRow {
     /// The bytes of its messages' data, its files, its app's rows, and what its uploads have received.
     #[must_use]

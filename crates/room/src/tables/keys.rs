@@ -43,6 +43,9 @@
 //! fence     2f │ app                                                                     see `app_fences.rs`
 //! trash     30 │ room name, 00 │ life (16)                                               see `apply/removal/trash.rs`
 //! read-only 31 │ alone                                                                   see `read_only_fence.rs`
+//! blocks    32 │ BLAKE3 of a user's name (16)                                            see `row/blocks.rs`
+//! change    33 │ version u64                                                             see `row/blocks.rs`
+//! source    34 │ alone                                                                   see `row/blocks.rs`
 //!           1f │ life (16)                 │ nothing, or other relation bytes            see `reaction_keys.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
@@ -72,11 +75,15 @@ use crate::RowsError;
 use crate::entry::codec::conversation::{level_code, read_level};
 use crate::entry::codec::{due_len, put_due, read_due};
 use crate::entry::command::CursorId;
+use crate::entry::command::blocks::user_hash;
 use crate::entry::due::{Due, DueKind, HoldId, PublishId, TombstoneId};
 use crate::entry::wire::{Reader, WriteExt};
 
 /// Key of the sum of the shard's embedded files.
 pub(crate) const FILE_BYTES: &[u8] = &[Table::FileBytes.byte()];
+
+/// Key of what the shard knows of its own block lists.
+pub(crate) const BLOCK_SOURCE: &[u8] = &[Table::BlockSource.byte()];
 
 /// Key of the row that says where a room of this name is.
 #[must_use]
@@ -250,6 +257,14 @@ pub(crate) fn lineage(life: LifeId) -> Vec<u8> {
 
 pub(crate) fn private_name(name: &RoomName) -> Vec<u8> {
     [&[Table::PrivateName.byte()], &blake3::hash(name.as_str().as_bytes()).as_bytes()[..16]].concat()
+}
+
+pub(crate) fn blocks(user: &UserId) -> Vec<u8> {
+    [&[Table::Blocks.byte()], &user_hash(user)[..]].concat()
+}
+
+pub(crate) fn block_change(version: u64) -> Vec<u8> {
+    [&[Table::BlockChange.byte()], &version.to_be_bytes()[..]].concat()
 }
 
 pub(crate) fn refusal(id: PublishId) -> Vec<u8> {

@@ -104,6 +104,12 @@ tables! {
     Trash = 0x30,
     /// Where meta's log last made the cluster read-only.
     ReadOnlyFence = 0x31,
+    /// Hash of a user → the copy of the user's block list.
+    Blocks = 0x32,
+    /// Version → the room of a block list whose change other shards may lack.
+    BlockChange = 0x33,
+    /// The newest version of the shard's own block lists.
+    BlockSource = 0x34,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -180,6 +186,9 @@ impl Table {
             | Self::Tombstone
             | Self::PrivateName
             | Self::ReadOnlyFence
+            | Self::Blocks
+            | Self::BlockChange
+            | Self::BlockSource
             | Self::FileBytes => Deletion::Never,
         }
     }

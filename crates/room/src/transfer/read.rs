@@ -322,6 +322,9 @@ fn rank(table: Table) -> Option<u8> {
         | Table::Tombstone
         | Table::AppFence
         | Table::ReadOnlyFence
+        | Table::Blocks
+        | Table::BlockChange
+        | Table::BlockSource
         | Table::PrivateName
         | Table::Deleted
         | Table::Trash

@@ -54,11 +54,9 @@ pub(super) struct Listener<'u> {
 
 impl Audience {
     pub(super) fn of(room: &RoomInfo) -> Self {
-        let owner =
-            room.room.user().and_then(|name| name.replace("%3A", ":").replace("%25", "%").parse().ok());
         match room.options.access {
             Access::Granted => Self::Grantees,
-            Access::Token => owner.map_or(Self::Volunteers, Self::Owner),
+            Access::Token => room.room.owner().map_or(Self::Volunteers, Self::Owner),
         }
     }
 
@@ -160,7 +158,7 @@ impl Listener<'_> {
         news: &News,
     ) -> impl DoubleEndedIterator<Item = Offset> {
         let from = if self.wants_all { news.read.next().max(self.since) } else { room.next };
-        tail.messages_of_others(self.user, from..room.next)
+        tail.messages_of_others(self.user, &news.blocked, from..room.next)
     }
 
     /// The newest of the eligible unread messages with the strongest reason.

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use roomkeeper_room::transfer::{Header, Record, Step};
-use roomkeeper_room::{Authority, Command, Delete, Describe, Import, Item, Outcome, RoomOptions};
+use roomkeeper_room::{
+    Authority, BlockCopy, Blocks, Command, Delete, Describe, Import, Item, Outcome, RoomOptions,
+};
 use roomkeeper_types::{Access, Actions, Epoch, GrantStart, MessageId, Offset, Via};
 use roomkeeper_webhooks::NotifyOptions;
 use serde_json::json;
@@ -401,4 +403,24 @@ async fn plain_webhook_gets_mentions_and_thread_at_once() {
     pass(1).await;
     let item = accepted(&chat.node, "room.items")[0].data["items"][1].clone();
     assert_eq!((&item["mentions"], &item["thread"]), (&json!({ "users": ["bob"] }), &json!(true)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn blocked_sender_neither_notifies_nor_displaces_another_message() {
+    let chat = Chat::of(&["bob", "cat", "eve"]).await;
+    let list = [&"eve".parse().unwrap()].into_iter().collect();
+    let copy = BlockCopy { user: "bob".parse().unwrap(), version: 1, list };
+    chat.node.apply(Command::Blocks(Blocks::Store(vec![copy])));
+    let running = chat.node.run(&chat.webhook);
+    let to_bob =
+        || named(&chat.node, UNREAD).into_iter().filter(|(user, _)| user == "bob").collect::<Vec<_>>();
+    chat.say_with("eve", "alone", &mention(&["bob"]));
+    sleep(Duration::from_secs(60)).await;
+    assert!(!named(&chat.node, UNREAD).is_empty());
+    assert_eq!(to_bob(), []);
+    let friendly = chat.say("cat", "hello");
+    chat.say_with("eve", "in the same burst", &mention(&["bob"]));
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(to_bob(), [about("bob", friendly)]);
+    drop(running);
 }

@@ -2,6 +2,7 @@
 
 mod apps;
 mod audit;
+mod blocks;
 mod centrifuge;
 mod centrifuge_api;
 mod conversations;

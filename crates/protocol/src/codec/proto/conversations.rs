@@ -21,6 +21,7 @@ impl Convert for Create {
             receipts: *receipts,
             members: members.write().map(|list| pb::NewMembers { list }),
             if_missing: self.if_missing,
+            by: self.by.write(),
         }
     }
 
@@ -33,6 +34,7 @@ impl Convert for Create {
             app: read("app", form.app)?,
             conversation: Box::new(Conversation { meta: form.meta, receipts: form.receipts, members }),
             if_missing: form.if_missing,
+            by: read("by", form.by)?,
         })
     }
 }

@@ -31,6 +31,7 @@ impl Convert for Grant {
             actions: self.actions.write(),
             since: self.since.write(),
             unread: self.unread,
+            by: self.by.write(),
         }
     }
 
@@ -42,6 +43,7 @@ impl Convert for Grant {
             actions: actions.map_err(|why| Wrong::new(why).at("actions"))?,
             since: read("since", form.since)?,
             unread: form.unread,
+            by: read("by", form.by)?,
         })
     }
 }

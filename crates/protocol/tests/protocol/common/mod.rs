@@ -272,6 +272,7 @@ pub(crate) fn small_commands() -> Vec<Command> {
             actions: Some([Action::Subscribe, Action::Manage].into_iter().collect()),
             since: Some(Since::Now),
             unread: None,
+            by: None,
         }),
         Command::Revoke(Revoke { room: room_ref(), user: Some(user("bob")) }),
         Command::Page(crate::pages::page()),

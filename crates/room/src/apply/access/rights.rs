@@ -1,10 +1,11 @@
-//! The one rule for what a user may do in a room, from token, grant and restriction.
+//! The one rule for what a user may do in a room, from token, grant, blocks and restriction.
 //!
 //! The client's node has checked that the token has the command's action. The log asks [`Rights::check`] for the commands that it applies.
 //! The owner asks it for all others, and before it shows a message to a check or an app.
 
 use roomkeeper_types::{Action, Actions, SMALL_ROOM_GRANTS, Timestamp, UserId};
 
+use super::pairs::{Pair, granted_actions};
 use crate::apply::Refusal;
 use crate::apply::run::open::OpenRoom;
 use crate::apply::run::overlay::Run;
@@ -33,7 +34,7 @@ pub enum Act {
 pub struct Rights {
     /// The token's part.
     pub authority: Authority,
-    /// The grant's actions, which are empty for a stranger. `None`: the user needs no grant.
+    /// The grant's actions after blocks, which are empty for a stranger. `None`: the user needs no grant.
     pub grant: Option<Actions>,
     /// The end of a restriction that is in force.
     pub restricted_until: Option<Timestamp>,
@@ -107,7 +108,7 @@ impl Rights {
         now: Timestamp,
     ) -> Result<Self, RowsError> {
         let grant = match authority.needs_grant(room.options.access) {
-            true => Some(read::grant(rows, room.life, user)?.map_or(Actions::NONE, |grant| grant.actions)),
+            true => Some(granted_actions(rows, room, user)?.unwrap_or(Actions::NONE)),
             false => None,
         };
         let restricted_until = read::restriction(rows, room, user)?.filter(|until| *until > now);
@@ -125,10 +126,19 @@ impl OpenRoom {
         now: Timestamp,
     ) -> Result<Rights, RowsError> {
         let grant = match authority.needs_grant(self.row.options.access) {
-            true => Some(run.grant(self.life, user)?.map_or(Actions::NONE, |grant| grant.actions)),
+            true => Some(self.granted_actions(run, user)?),
             false => None,
         };
         let restricted_until = self.restriction(run, user)?.filter(|until| *until > now);
         Ok(Rights { authority, grant, restricted_until })
+    }
+
+    fn granted_actions<R: Rows>(&self, run: &mut Run<'_, R>, user: &UserId) -> Result<Actions, RowsError> {
+        match run.grant(self.life, user)? {
+            Some(grant) if self.row.tallies.is_pair() => {
+                Pair { room: &self.row.name, life: self.life }.actions((user, grant), |key| run.get(key))
+            }
+            grant => Ok(grant.map_or(Actions::NONE, |grant| grant.actions)),
+        }
     }
 }

@@ -38,6 +38,7 @@
 //!           35 │ see `tables/app_fences.rs`                                                  fence an app
 //!           36 │ as 34 │ keep_ms u64                                                         trash
 //!           37 │ see `tables/read_only_fence.rs`                                             fence the read-only mode
+//!           38 │ see `blocks.rs`                                                             copy block lists
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -57,6 +58,7 @@
 
 mod access;
 mod batch;
+mod blocks;
 pub(crate) mod conversation;
 mod due;
 pub(crate) mod file;
@@ -103,6 +105,7 @@ const DELETE_AND_REPORT: u8 = 34;
 const FENCE_APP: u8 = 35;
 const TRASH: u8 = 36;
 const FENCE_READ_ONLY: u8 = 37;
+const BLOCKS: u8 = 38;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character): no count can be larger than the bytes left
 /// divided by this.

@@ -5,13 +5,14 @@ use roomkeeper_types::{MessageId, OptionsChange, ShardId, Via};
 
 use super::due::{DUE_MIN, read_due};
 use super::{
-    COMMIT, CONFIRM, CREATE, CREATE_CONVERSATION, CREATE_FOR_APP, CREATE_WITH, DELETE, DELETE_AND_REPORT,
-    DESCRIBE, ERASE, FENCE_APP, FENCE_READ_ONLY, FORWARD, GRANT, HOLD, HOLD_WITH, IMPORT, INDEX, NOTIFY,
-    PUBLISH, PUBLISH_OF_APP, PUBLISH_PLACED, PUBLISH_REFUSED, PUBLISH_WITH, PUBLISH_WITH_GRANTS, REFUSE,
-    REFUSED_LEN, RESTRICT, ROLLBACK, SET_OPTIONS, SWEEP, TRASH, TRIM, UPLOAD, has_grants, is_of_app,
-    is_plain,
+    BLOCKS, COMMIT, CONFIRM, CREATE, CREATE_CONVERSATION, CREATE_FOR_APP, CREATE_WITH, DELETE,
+    DELETE_AND_REPORT, DESCRIBE, ERASE, FENCE_APP, FENCE_READ_ONLY, FORWARD, GRANT, HOLD, HOLD_WITH, IMPORT,
+    INDEX, NOTIFY, PUBLISH, PUBLISH_OF_APP, PUBLISH_PLACED, PUBLISH_REFUSED, PUBLISH_WITH,
+    PUBLISH_WITH_GRANTS, REFUSE, REFUSED_LEN, RESTRICT, ROLLBACK, SET_OPTIONS, SWEEP, TRASH, TRIM, UPLOAD,
+    has_grants, is_of_app, is_plain,
 };
 use crate::entry::app_fence::AppFence;
+use crate::entry::command::blocks::Blocks;
 use crate::entry::command::conversation::{CreateConversation, Describe, Notify, Restrict};
 use crate::entry::command::file::Upload;
 use crate::entry::command::{
@@ -97,6 +98,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         SWEEP => Ok(Command::Sweep(entry.list(DUE_MIN, read_due)?)),
         FENCE_APP => Ok(Command::FenceApp(AppFence::read(entry)?)),
         FENCE_READ_ONLY => Ok(Command::FenceReadOnly(ReadOnlyFence::read(entry)?)),
+        BLOCKS => Ok(Command::Blocks(Blocks::read(entry)?)),
         INDEX => Ok(Command::Index(entry.life()?)),
         CREATE_CONVERSATION => {
             Ok(Command::CreateConversation(Box::new(CreateConversation::read(entry, bytes)?)))

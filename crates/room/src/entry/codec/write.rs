@@ -5,11 +5,11 @@ use roomkeeper_types::{ConsumerId, LifeId, OptionsChange};
 
 use super::due::{due_len, put_due};
 use super::{
-    COMMIT, CONFIRM, CREATE, CREATE_CONVERSATION, CREATE_FOR_APP, CREATE_WITH, DELETE, DELETE_AND_REPORT,
-    DESCRIBE, ERASE, FENCE_APP, FENCE_READ_ONLY, FORWARD, GRANT, HOLD, HOLD_WITH, IMPORT, INDEX, NOTIFY,
-    PUBLISH, PUBLISH_OF_APP, PUBLISH_PLACED, PUBLISH_REFUSED, PUBLISH_WITH, PUBLISH_WITH_GRANTS, REFUSE,
-    REFUSED_LEN, RESTRICT, ROLLBACK, SET_OPTIONS, SWEEP, TRASH, TRIM, UPLOAD, has_grants, is_of_app,
-    is_plain, unusual,
+    BLOCKS, COMMIT, CONFIRM, CREATE, CREATE_CONVERSATION, CREATE_FOR_APP, CREATE_WITH, DELETE,
+    DELETE_AND_REPORT, DESCRIBE, ERASE, FENCE_APP, FENCE_READ_ONLY, FORWARD, GRANT, HOLD, HOLD_WITH, IMPORT,
+    INDEX, NOTIFY, PUBLISH, PUBLISH_OF_APP, PUBLISH_PLACED, PUBLISH_REFUSED, PUBLISH_WITH,
+    PUBLISH_WITH_GRANTS, REFUSE, REFUSED_LEN, RESTRICT, ROLLBACK, SET_OPTIONS, SWEEP, TRASH, TRIM, UPLOAD,
+    has_grants, is_of_app, is_plain, unusual,
 };
 use crate::entry::command::{Command, CursorId, GrantChange, Trash};
 use crate::entry::read_only_fence::ReadOnlyFence;
@@ -70,6 +70,7 @@ impl Command {
             Self::Forward(_) => 4,
             Self::FenceApp(fence) => fence.encoded_len(),
             Self::FenceReadOnly(_) => ReadOnlyFence::ENCODED_LEN,
+            Self::Blocks(step) => step.encoded_len(),
             Self::Index(_) => LifeId::LEN,
             Self::Sweep(dues) => 4 + dues.iter().map(due_len).sum::<usize>(),
         };
@@ -176,6 +177,7 @@ impl Command {
             Self::Forward(forward) => out.put_u32(forward.to.0),
             Self::FenceApp(fence) => fence.put(out),
             Self::FenceReadOnly(fence) => fence.put(out),
+            Self::Blocks(step) => step.put(out),
             Self::Index(life) => out.put_life(*life),
             Self::Sweep(dues) => {
                 out.put_u32(dues.len() as u32);
@@ -212,6 +214,7 @@ impl Command {
             Self::Sweep(_) => SWEEP,
             Self::FenceApp(_) => FENCE_APP,
             Self::FenceReadOnly(_) => FENCE_READ_ONLY,
+            Self::Blocks(_) => BLOCKS,
             Self::Index(_) => INDEX,
             Self::CreateConversation(_) => CREATE_CONVERSATION,
             Self::Describe(_) => DESCRIBE,

@@ -1,5 +1,6 @@
 //! The content of a log entry: a batch of commands and the owner's time stamp.
 
+pub(crate) mod blocks;
 pub(crate) mod conversation;
 pub(crate) mod file;
 
@@ -14,6 +15,7 @@ use crate::entry::due::{Due, HoldId, PublishId};
 use crate::entry::quotas::Quotas;
 use crate::entry::ran::Ran;
 use crate::entry::read_only_fence::ReadOnlyFence;
+use blocks::Blocks;
 use conversation::{CreateConversation, Describe, Notify, Restrict};
 use file::Upload;
 
@@ -63,6 +65,8 @@ pub enum Command {
     FenceApp(AppFence),
     /// Tell later owners that the cluster is read-only. Needs format 7.
     FenceReadOnly(ReadOnlyFence),
+    /// Carry out a step of copying block lists. Needs format 8.
+    Blocks(Blocks),
     /// Change a room's limits.
     SetOptions(SetOptions),
     /// Trim a room's oldest messages, by one step. Needs format 5.
@@ -122,6 +126,7 @@ impl Command {
             Self::Delete(_)
             | Self::FenceApp(_)
             | Self::FenceReadOnly(_)
+            | Self::Blocks(_)
             | Self::DeleteAndReport(..)
             | Self::Trash(_)
             | Self::SetOptions(_)
@@ -158,7 +163,11 @@ impl Command {
             Self::Restrict(restrict) => Some(&restrict.room),
             Self::Refuse(refuse) => Some(&refuse.room),
             Self::Upload(upload) => Some(&upload.room),
-            Self::Sweep(_) | Self::FenceApp(_) | Self::FenceReadOnly(_) | Self::Index(_) => None,
+            Self::Sweep(_)
+            | Self::FenceApp(_)
+            | Self::FenceReadOnly(_)
+            | Self::Blocks(_)
+            | Self::Index(_) => None,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Grants, edits, redactions and erasures.
 
+mod blocks;
 mod conversations;
 mod edits;
 mod files;

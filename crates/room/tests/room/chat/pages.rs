@@ -96,7 +96,7 @@ proptest! {
             head = info.next;
             let expected = unread().filter(|item| item.offset >= from && item.from != user("bob")).count();
             prop_assert_eq!(tail.news(&shard.rows, &visible, &mark_of("bob")).unwrap().counts.unread, expected as u64);
-            let last = tail.last(&shard.rows, &info, Timestamp(0)).unwrap();
+            let last = tail.last(&shard.rows, &info, &Default::default(), Timestamp(0)).unwrap();
             prop_assert_eq!(last.map(|last| last.item.id), unread().next_back().map(|item| item.id));
         }
         prop_assert_eq!(&shard.rows, &in_one_run.rows);

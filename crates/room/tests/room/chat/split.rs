@@ -45,6 +45,7 @@ impl Cluster {
         for shard in count.iter() {
             let fence = AppFence { app: "quiz".parse().unwrap(), at: LogPosition::default() };
             cluster.apply(shard, Command::FenceApp(fence));
+            cluster.apply(shard, super::blocks::copy("ann", 1, &["bob"]));
         }
         cluster
     }

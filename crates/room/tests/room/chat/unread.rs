@@ -276,3 +276,26 @@ fn read_marks_last_as_long_as_the_grant_from_format_6_on() {
         assert_eq!(kept, [lasts, lasts, false, false]);
     }
 }
+
+#[test]
+fn messages_of_a_blocked_sender_are_not_new_until_the_block_ends() {
+    let mut chat = Chat::with(RoomOptions::default());
+    chat.shard.ok(say("bob", 1, "question"));
+    chat.shard.ok(say("cat", 2, "friend"));
+    chat.shard.ok(mention("eve", 3, &["bob"]));
+    chat.shard.ok(reply("eve", 4, 1));
+    chat.shard.ok(in_thread("eve", 5, 1, &["bob"]));
+    let all = chat.after(together((6..156).map(|number| say("eve", number, "flood"))));
+    assert_eq!((all, chat.unread_replies()), ([153, 2, 1, 1, 1], 2));
+
+    assert_eq!(chat.after(super::blocks::copy("bob", 1, &["eve"])), [1, 0, 0, 0, 0]);
+    assert_eq!(chat.unread_replies(), 0);
+    assert_eq!(chat.news("cat").counts.unread, 153);
+    let (info, mut tail) = (chat.shard.info(), Tail::default());
+    tail.advance(&chat.shard.rows, &info).unwrap();
+    let blocked = chat.news("bob").blocked;
+    assert_eq!(tail.last_offset(&chat.shard.rows, &info, &blocked).unwrap(), Some(Offset(2)));
+    assert_eq!(tail.last_offset(&chat.shard.rows, &info.since(Offset(3)), &blocked).unwrap(), None);
+
+    assert_eq!(chat.after(super::blocks::copy("bob", 2, &[])), all);
+}

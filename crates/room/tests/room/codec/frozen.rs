@@ -370,7 +370,7 @@ fn sweep_of_parts_has_these_bytes() {
 }
 
 #[test]
-fn reported_deletion_and_fence_keep_their_bytes() {
+fn reported_deletion_fences_and_blocks_keep_their_bytes() {
     let delete = Delete { room: "r".parse().unwrap(), life: None };
     let due = Due { time: Timestamp(0), life: LifeId::NONE, what: DueKind::Deleted("w".parse().unwrap()) };
     let at = LogPosition { epoch: Epoch(2), index: LogIndex(3) };
@@ -384,6 +384,19 @@ fn reported_deletion_and_fence_keep_their_bytes() {
         (
             Command::FenceReadOnly(roomkeeper_room::ReadOnlyFence(at)),
             b"\x25\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03",
+        ),
+        (
+            Command::Blocks(roomkeeper_room::Blocks::Store(vec![roomkeeper_room::BlockCopy {
+                user: "u".parse().unwrap(),
+                version: 3,
+                list: [&"abc".parse().unwrap()].into_iter().collect(),
+            }])),
+            b"\x26\x01\0\0\0\x01\x01u\0\0\0\0\0\0\0\x03\0\0\0\x01\x64\x37\xb3\xac\x38\x46\x51\x33\xff\xb6\x3b\x75\x27\x3a\x8d\xb5",
+        ),
+        (Command::Blocks(roomkeeper_room::Blocks::Delivered(vec![3])), b"\x26\x02\0\0\0\x01\0\0\0\0\0\0\0\x03"),
+        (
+            Command::Blocks(roomkeeper_room::Blocks::Migrate { rooms: vec!["r".parse().unwrap()], is_last: true }),
+            b"\x26\x03\0\0\0\x01\x01r\x01",
         ),
     ] {
         let batch = Batch {

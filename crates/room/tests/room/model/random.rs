@@ -389,6 +389,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         | Command::Trash(_)
         | Command::FenceApp(_)
         | Command::FenceReadOnly(_)
+        | Command::Blocks(_)
         | Command::SetOptions(_)
         | Command::Trim(_)
         | Command::Index(_)

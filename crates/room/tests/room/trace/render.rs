@@ -93,6 +93,7 @@ pub(crate) fn effect(effect: &Effect) -> String {
         | Effect::Redacted { .. }
         | Effect::Imported { .. }
         | Effect::Worked { .. }
+        | Effect::BlocksChanged { .. }
         | Effect::Described { .. }
         | Effect::SettingChanged { .. }
         | Effect::Noticed => format!("  {effect:?}\n"),

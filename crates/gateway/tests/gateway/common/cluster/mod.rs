@@ -484,7 +484,7 @@ impl Cluster {
             let batch = Batch {
                 time: now(),
                 quotas: *self.0.quotas.lock(),
-                rules: Rules::Format7,
+                rules: Rules::Format8,
                 commands: vec![command],
             };
             let rows = CountedRows { rows: &state.rows, counter: self.0.counter.clone() };

@@ -1,0 +1,67 @@
+//! Applies blocks to **pairs**: private rooms with two grants and no manager, such as direct conversations.
+
+use bytes::Bytes;
+use roomkeeper_types::{Action, Actions, LifeId, RoomName, UserId};
+
+use crate::read::{self, RoomInfo};
+use crate::row::{BlocksRow, GrantRow, SlotRow};
+use crate::tables::keys;
+use crate::{Rows, RowsError};
+
+/// The name of a direct conversation ends with this many hexadecimal digits.
+const DIRECT_DIGITS: usize = 32;
+
+/// A room that is a pair.
+#[derive(Clone, Copy)]
+pub(crate) struct Pair<'r> {
+    pub(crate) room: &'r RoomName,
+    pub(crate) life: LifeId,
+}
+
+impl Pair<'_> {
+    /// A member's actions, without `publish` if the other member has blocked them. Two gets.
+    pub(crate) fn actions(
+        self,
+        (user, grant): (&UserId, GrantRow),
+        mut get: impl FnMut(&[u8]) -> Result<Option<Bytes>, RowsError>,
+    ) -> Result<Actions, RowsError> {
+        let key = keys::slot(self.life, u32::from(grant.slot == 0));
+        let partner = SlotRow::decode(&key, &get(&key)?.ok_or_else(|| RowsError::missing(&key))?)?.user;
+        let key = keys::blocks(&partner);
+        let Some(value) = get(&key)? else { return Ok(grant.actions) };
+        let is_blocked = BlocksRow::decode(&key, &value)?.list.contains(user);
+        let actions = self.without_mark(grant.actions);
+        Ok(if is_blocked {
+            actions.iter().filter(|action| *action != Action::Publish).collect()
+        } else {
+            actions
+        })
+    }
+
+    /// Before format 8, a block was stored as `create` in place of `publish`. That mark holds until the shard has the partner's list.
+    fn without_mark(self, actions: Actions) -> Actions {
+        let digits = self.room.as_str().as_bytes().last_chunk::<DIRECT_DIGITS>();
+        let is_direct = digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit));
+        if !is_direct || actions.has(Action::Publish) {
+            return actions;
+        }
+        actions.iter().map(|action| if action == Action::Create { Action::Publish } else { action }).collect()
+    }
+}
+
+/// The actions that a user's grant allows now, after blocks. `None`: the user has no grant.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn granted_actions<R: Rows>(
+    rows: &R,
+    room: &RoomInfo,
+    user: &UserId,
+) -> Result<Option<Actions>, RowsError> {
+    match read::grant(rows, room.life, user)? {
+        Some(grant) if room.is_pair => {
+            Pair { room: &room.room, life: room.life }.actions((user, grant), |key| rows.get(key)).map(Some)
+        }
+        grant => Ok(grant.map(|grant| grant.actions)),
+    }
+}
