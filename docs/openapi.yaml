@@ -359,6 +359,52 @@ paths:
               schema: {$ref: "#/components/schemas/GrantChanged"}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
+  /v1/users/{user}/rooms/{room}:
+    parameters:
+      - {name: user, in: path, required: true, schema: {$ref: "#/components/schemas/User"}}
+      - {$ref: "#/components/parameters/room"}
+    delete:
+      operationId: leaveRoom
+      tags: [grants]
+      summary: Lets a user leave. A last manager gets a successor, or takes the room along if no other member is left. Needs `manage`, unless you are that user.
+      responses:
+        "200":
+          description: The user is no member, or there is no such room.
+          content:
+            application/json:
+              schema: {type: object}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/direct:
+    post:
+      operationId: direct
+      tags: [conversations]
+      summary: Opens the private conversation of two users. Needs `create` and `manage` for its room.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [user, other]
+              additionalProperties: false
+              properties:
+                user: {$ref: "#/components/schemas/User"}
+                other: {$ref: "#/components/schemas/User"}
+                prefix: {description: What the room's name begins with., type: string, maxLength: 96, default: "dm:"}
+                meta: {$ref: "#/components/schemas/Meta"}
+      responses:
+        "200":
+          description: The room, in which `user` is a member.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [room]
+                properties:
+                  room: {$ref: "#/components/schemas/RoomName"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/grants:
     parameters:
       - {$ref: "#/components/parameters/room"}

@@ -97,7 +97,7 @@ async fn assert_kept(node: &Http, acked: &Acked) {
             let [item] = found[..] else { panic!("room {room} has {id} {} times", found.len()) };
             assert!(item["offset"] == *offset && item["data"] == *id, "acked at {offset}: {item}");
         }
-        assert_eq!(log[0]["from"], "eve");
+        assert!(log[0]["from"].as_str().unwrap().starts_with("~erased:"), "{}", log[0]);
         assert!(!log.iter().any(|item| item.to_string().contains(SECRET)), "room {room}: {}", log[0]);
     }
 }

@@ -199,7 +199,7 @@ async fn erased_text_leaves_the_files_of_all_nodes_though_one_is_killed() {
     for room in &rooms {
         let items = history(&mut bob, room).await;
         assert_eq!(
-            json!([items[0]["redacted"], items[1]["data"], items[2]["kind"]]),
+            json!([items[0]["redacted"], items[1]["data"], items[3]["kind"]]),
             json!([true, OTHER, "erasure"])
         );
     }
@@ -260,9 +260,9 @@ async fn export_and_erasure_cover_all_that_a_user_has_and_nothing_of_others() {
         said.contains("8002 messages, 2 private rooms, 0 sessions, 1 grant, 1 cursor, 1 hold."),
         "{said}"
     );
-    let lines = export(&cluster, name).await;
-    assert_eq!(kinds(&lines), [8_002, 0, 0, 0, 0]);
-    assert!(lines.iter().all(|line| line["item"]["redacted"] == true && line["item"].get("data").is_none()));
+    assert_eq!(export(&cluster, name).await, Vec::<Value>::new());
+    let long = run(&cluster, &["room", "export", "long"]).await;
+    assert!(!long.contains("many") && !long.contains("corp:ann"));
     assert_eq!(export(&cluster, "bob").await, of_bob);
     assert_eq!(previews(&cluster, &[name]).await[0], found[1]);
     assert!(run(&cluster, &["token", "revocations"]).await.contains(name));
@@ -279,6 +279,69 @@ async fn export_and_erasure_cover_all_that_a_user_has_and_nothing_of_others() {
         acts.contains("POST /v1/backup/users/~bob") && acts.contains("POST /v1/erasures/~corp"),
         "{acts}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erased_user_is_succeeded_and_named_by_no_read_also_after_a_restore() {
+    const EVE: &str = "eve@example.com";
+    let cluster = Cluster::start_with_settings(Setup::plain(1), &ONE_NODE).await.unwrap();
+    run(&cluster, &["audit", "enable-proofs"]).await;
+    let (mut eve, mut bob) = (connect(&cluster, EVE).await, connect(&cluster, "bob").await);
+    let group = json!({ "room": "group", "members": [{ "user": "bob" }], "receipts": true, "options": { "proofs": true } });
+    eve.ok("create", group).await.unwrap();
+    eve.ok("create", json!({ "room": "solo", "members": [] })).await.unwrap();
+    let question = publish(&mut eve, "group", json!(SECRET)).await;
+    let answer = json!({ "id": MessageId::generate(), "ref": question, "data": "noted", "mentions": { "users": [EVE] } });
+    bob.ok("publish", json!({ "room": "group", "messages": [answer] })).await.unwrap();
+    let reaction = json!({ "id": MessageId::generate(), "ref": answer["id"], "data": "+1", "unread": false });
+    eve.ok("publish", json!({ "room": "group", "messages": [reaction] })).await.unwrap();
+    let as_user = |user| Http::new(cluster.url(0)).unwrap().with("roomkeeper-user", user);
+    let direct =
+        as_user("backend").post("/v1/direct", &json!({ "user": EVE, "other": "bob" })).await.unwrap();
+    let direct = direct.body["room"].as_str().unwrap();
+    let scratch = Scratch::new().unwrap();
+    let place = scratch.path().join("place").display().to_string();
+    run(&cluster, &["backup", "create", &place]).await;
+
+    let reads = async |room: &str| {
+        let mut answers = vec![run(&cluster, &["room", "export", room]).await];
+        let proofs = (room == "group").then_some("/proofs");
+        for path in ["", "/messages", "/messages?current=true", "/grants", "/views/~cluster:summary"]
+            .into_iter()
+            .chain(proofs)
+        {
+            let answer = as_user("bob").get(&format!("/v1/rooms/{room}{path}")).await.unwrap();
+            assert_eq!(answer.status, 200, "{path}: {}", answer.body);
+            answers.push(answer.body.to_string());
+        }
+        let hits = as_user("bob").post("/v1/search", &json!({ "q": "noted" })).await.unwrap();
+        assert_eq!(hits.status, 200, "{}", hits.body);
+        answers.push(hits.body.to_string());
+        answers
+    };
+    assert!(reads("group").await[2..].iter().all(|answer| answer.contains(EVE)));
+
+    let admin = Http::new(format!("http://{}", cluster.addresses(0).admin)).unwrap();
+    let admin = admin.with("roomkeeper-admin", "test").with("content-type", "application/json");
+    let request = json!({ "revoke_for_ms": 3_600_000, "delete_empty_groups": true });
+    let begun = admin.post(&format!("/v1/erasures/~{EVE}"), &request).await.unwrap();
+    let alias = begun.body["alias"].as_str().unwrap();
+    // It waits for the running erasure.
+    run(&cluster, &["user", "erase", EVE, "--yes"]).await;
+    assert_eq!(as_user("bob").get("/v1/rooms/solo").await.unwrap().code(), "not_found");
+
+    for is_restored in [false, true] {
+        for room in ["group", direct] {
+            if is_restored {
+                run(&cluster, &["backup", "restore", &place, "--room", room, "--replace"]).await;
+            }
+            let answers = reads(room).await.join("\n");
+            assert!(answers.contains(alias) && !answers.contains(EVE), "{answers}");
+        }
+        bob.ok("describe", json!({ "room": "group", "meta": { "title": "Now mine" } })).await.unwrap();
+        let shown = as_user("bob").get(&format!("/v1/rooms/{direct}")).await.unwrap();
+        assert_eq!(shown.body["meta"], json!({ "direct": true, "erased": true }));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -316,6 +379,8 @@ async fn apps_that_know_an_erased_user_are_told_and_sessions_are_deleted() {
     let members = bob.ok("watch", json!({ "room": "roster:a", "view": "members" })).await.unwrap();
     assert_eq!(members["value"], json!(["anna"]));
     assert_eq!(history(&mut bob, "roster:b").await.len(), 1);
+    let told = history(&mut bob, "roster:a").await.pop().unwrap();
+    assert_eq!((&told["from"], told.get("data")), (&json!("~cluster:erasure"), None));
     assert_eq!(http.get(&format!("/v1/rooms/{session}")).await.unwrap().code(), "not_found");
 }
 

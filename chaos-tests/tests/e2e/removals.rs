@@ -53,15 +53,17 @@ async fn members(cluster: &Cluster, room: &str) -> Vec<Value> {
     exported(cluster, room, "grant").await.iter().map(|grant| grant["user"].clone()).collect()
 }
 
-/// Waits for the event that follows the room's one message and the `erasure` item.
+/// Waits for the event that follows the room's one message, its `redaction` and the `erasure` item.
 async fn assert_app_is_told(cluster: &Cluster, room: &str) {
     let mut socket = connect(cluster, "bob").await;
     socket.ok("join", json!({ "room": room, "from": "beginning" })).await.unwrap();
-    let items = socket.messages(room, 3).await.unwrap();
+    let items = socket.messages(room, 4).await.unwrap();
     assert_eq!(
-        json!([items[0]["redacted"], items[1]["kind"], items[2]["from"]]),
+        json!([items[0]["redacted"], items[2]["kind"], items[3]["from"]]),
         json!([true, "erasure", "~cluster:erasure"])
     );
+    assert_eq!(items[0]["from"], items[2]["user"]);
+    assert_ne!(items[0]["from"], "ann");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -97,7 +99,7 @@ async fn restored_room_keeps_later_removals_in_place_as_a_copy_and_after_its_del
     }
     let items = history(&mut connect(&cluster, "bob").await, "team").await;
     assert_eq!(
-        json!([items[4]["data"], items[5]["ref"], items[6]["kind"]]),
+        json!([items[4]["data"], items[6]["ref"], items[7]["kind"]]),
         json!([OTHER, regretted, "erasure"])
     );
     restore(&["team", "--as", "copy"]).await;

@@ -387,7 +387,7 @@ impl Identity {
 
     fn has_forbidden_name(&self) -> bool {
         let is_reserved = self.via() == Via::Client && ReservedName::includes(self.user.as_str());
-        is_reserved || !self.holder.may_use(&self.user)
+        is_reserved || self.user.is_alias() || !self.holder.may_use(&self.user)
     }
 
     /// The actions allowed in the room, ignoring `channels` and the final `last_scopes` entries of the list of scopes.

@@ -19,6 +19,8 @@ mod steps;
 mod survey;
 
 #[cfg(test)]
+mod names_test;
+#[cfg(test)]
 mod settings_test;
 
 // Erasing after a delay.
@@ -51,11 +53,11 @@ use tokio_util::sync::CancellationToken;
 
 pub use download::Download;
 pub use preview::{Preview, PreviewLine};
-pub use record::{Counts, Erasure};
+pub use record::{Counts, EraseRequest, Erasure};
 pub use replay::replay;
 pub use routes::{
-    DELAY_MS_MAX, ERASURES_PATH, EraseRequest, PREVIEW_PATH, PreviewRequest, SCHEDULED_PATH, ScheduleRequest,
-    erasure_path, export_path, scheduled_path,
+    DELAY_MS_MAX, ERASURES_PATH, PREVIEW_PATH, PreviewRequest, SCHEDULED_PATH, ScheduleRequest, erasure_path,
+    export_path, scheduled_path,
 };
 pub use schedule::{ScheduleState, ScheduledErasure};
 pub use survey::USERS_MAX;

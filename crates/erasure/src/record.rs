@@ -33,6 +33,13 @@ pub struct Erasure {
     pub finished: Option<Timestamp>,
     /// What the finished shards have done. An owner's work after its last checkpoint may be missing.
     pub counts: Counts,
+    /// What rooms show in place of the name. All erasures of a name share it, so a repeated one finds the same rooms. `None`: the
+    /// erasure began before format 8, and leaves the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alias: Option<UserId>,
+    /// Whether it deletes the rooms that the user manages and that have no other member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) deletes_empty_groups: bool,
     /// Tells this erasure from earlier ones, and deduplicates its event for apps.
     pub(crate) id: MessageId,
     pub(crate) stage: Stage,
@@ -47,6 +54,17 @@ pub struct Erasure {
     shards: ShardCount,
     /// The cluster in which the shards did their work.
     cluster: ClusterId,
+}
+
+/// The body of a request to erase a user.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EraseRequest {
+    /// How long the user's tokens stay revoked, in milliseconds. It must exceed their lifetime.
+    pub revoke_for_ms: u64,
+    /// Whether to delete the rooms that the user manages and that have no other member. Needs format 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delete_empty_groups: bool,
 }
 
 /// All shards finish one stage before any begins the next.
@@ -118,6 +136,8 @@ impl Erasure {
             began,
             finished: None,
             counts: Counts::default(),
+            alias: None,
+            deletes_empty_groups: false,
             id,
             stage,
             pending,
@@ -248,9 +268,14 @@ pub(crate) async fn confirm(node: &Node, user: &UserId) -> Result<Option<Erasure
 pub(crate) async fn begin(
     node: &Node,
     (user, by): (&UserId, &UserId),
-    revoke_for_ms: u64,
+    EraseRequest { revoke_for_ms, delete_empty_groups }: EraseRequest,
     suffices: impl Fn(&Erasure) -> bool,
 ) -> Result<Erasure, OperateError> {
+    let has_format_8 = node.has_format_8();
+    if delete_empty_groups && !has_format_8 {
+        let why = "delete_empty_groups needs format 8: run `roomkeeper upgrade finish`";
+        return Err(OperateError::Refused(why.to_owned()));
+    }
     // First, or the user could write behind the erasure.
     revoke_tokens(node, (user, by), revoke_for_ms).await?;
     // A full table forgets its oldest finished erasure.
@@ -267,8 +292,12 @@ pub(crate) async fn begin(
         node.clock().now(),
         (node.identity().cluster, node.shards()),
     );
-    let keep_or_begin = |old: Option<Erasure>| {
-        old.filter(|old| old.finished.is_none() || suffices(old)).or_else(|| Some(new.clone()))
+    let keep_or_begin = |old: Option<Erasure>| match old {
+        Some(old) if old.finished.is_none() || suffices(&old) => Some(old),
+        old => {
+            let alias = old.and_then(|old| old.alias).or_else(|| has_format_8.then(UserId::generate_alias));
+            Some(Erasure { alias, deletes_empty_groups: delete_empty_groups, ..new.clone() })
+        }
     };
     Ok(update(node, user, keep_or_begin).await?.unwrap_or(new))
 }
@@ -322,9 +351,10 @@ mod tests {
 
     #[test]
     fn restores_read_the_record() {
-        let erasure = after(&[0, 1, 0, 1]);
+        let erasure = Erasure { alias: Some(UserId::generate_alias()), ..after(&[0, 1, 0, 1]) };
         let read = Erased::decode(&erasure.encode().unwrap());
-        assert_eq!(read, Ok(Erased { user: erasure.user, id: erasure.id, finished: Some(Timestamp(9)) }));
+        let Erasure { user, id, alias, .. } = erasure;
+        assert_eq!(read, Ok(Erased { user, id, finished: Some(Timestamp(9)), alias }));
     }
 
     #[test]

@@ -15,7 +15,8 @@ use crate::walk::{self, PAGE_BYTES, Position};
 /// The rows cannot be read or written.
 pub fn replay<R: Rows>(shard: &OfflineShard<'_, R>, erasures: &[Erased]) -> Result<(), RowsError> {
     let delete = |room, life| shard.apply(Command::Delete(Delete { room, life: Some(life) }));
-    let mut survey = Survey::new(erasures.iter().map(|erased| erased.user.clone()).collect(), true);
+    let (users, aliases) = erasures.iter().map(|erased| (erased.user.clone(), erased.alias.clone())).unzip();
+    let mut survey = Survey::new(users, true).with_aliases(aliases);
     let mut next = Some(Position::default());
     while let Some(from) = next {
         next = walk::page(shard.rows, from, PAGE_BYTES, &mut survey)?;

@@ -18,7 +18,7 @@ use roomkeeper_types::{Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use crate::pages::Pages;
-use crate::record::{self, Erasure};
+use crate::record::{self, EraseRequest, Erasure};
 use crate::report::time;
 use crate::schedule::{self, ScheduleState, ScheduledErasure};
 use crate::survey::USERS_MAX;
@@ -61,14 +61,6 @@ fn user_path(base: &str, user: &UserId) -> String {
     format!("{base}/~{}", user.as_str().bytes().map(encode).collect::<String>())
 }
 
-/// The body of a request to erase a user.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct EraseRequest {
-    /// How long the user's tokens stay revoked, in milliseconds. It must exceed their lifetime.
-    pub revoke_for_ms: u64,
-}
-
 /// The body of a request to erase a user later.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -93,7 +85,7 @@ const ERASE: Route = Route::new(
     Post,
     "/v1/erasures/~{user}",
     Role::Admin,
-    r#"Takes `{"revoke_for_ms": 86400000}`, and begins to erase the user."#,
+    r#"Takes `{"revoke_for_ms": 86400000}`, optionally with `"delete_empty_groups": true`, and begins to erase the user."#,
 );
 const EXPORT: Route = Route::new(
     Post,
@@ -151,11 +143,11 @@ async fn erase(
     State(node): State<Node>,
     Extension(by): Extension<UserId>,
     Path(user): Path<String>,
-    Json(EraseRequest { revoke_for_ms }): Json<EraseRequest>,
+    Json(request): Json<EraseRequest>,
 ) -> Result<Json<Erasure>, Refused> {
     let user = parse_user(&user)?;
-    check_revocation(revoke_for_ms)?;
-    Ok(Json(record::begin(&node, (&user, &by), revoke_for_ms, |_| false).await?))
+    check_revocation(request.revoke_for_ms)?;
+    Ok(Json(record::begin(&node, (&user, &by), request, |_| false).await?))
 }
 
 async fn list_scheduled(State(node): State<Node>) -> Result<Json<Vec<ScheduledErasure>>, Refused> {

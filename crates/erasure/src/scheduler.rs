@@ -84,7 +84,8 @@ async fn advance(node: &Node, rooms: &Rooms, record: &Record, now: Timestamp) ->
     let Some(claimed) = schedule::claim(node, &record.erasure.user, now).await? else { return Ok(()) };
     if !claimed.is_fulfilled(node).await? {
         let ScheduledErasure { user, by, revoke_for_ms, .. } = &claimed.erasure;
-        record::begin(node, (user, by), *revoke_for_ms, |erasure| claimed.is_fulfilled_by(erasure)).await?;
+        let request = record::EraseRequest { revoke_for_ms: *revoke_for_ms, delete_empty_groups: false };
+        record::begin(node, (user, by), request, |erasure| claimed.is_fulfilled_by(erasure)).await?;
         let act = Act {
             request: format!("POST {}", erasure_path(user)),
             user: Some(by.clone()),

@@ -3,6 +3,8 @@
 //! An owner may fail after any step, and the next one sees only the rows. So no step removes the last trace of the user while the room's
 //! app has yet to be told.
 
+use std::collections::BTreeSet;
+
 use roomkeeper_room::Erase;
 use roomkeeper_types::{LifeId, MessageId, RoomName, UserId};
 
@@ -25,21 +27,24 @@ pub(crate) enum Step {
 impl Work {
     pub(crate) fn steps(&self, room: &RoomName, life: LifeId, user: &UserId) -> Vec<Step> {
         let last = self.last.unwrap_or_default();
-        let has_rows = last.has_settings || last.has_uploads;
+        let has_rows = last.has_settings || last.has_uploads || last.is_remembered;
         // Items stay as a trace, unlike cursors, holds, settings and uploads.
         let removes_traces = !self.consumers.is_empty() || !self.holds.is_empty() || has_rows;
         let has_app = self.has_app || last.has_app;
         let tells_first = has_app && removes_traces && !last.needs_item && !last.is_session;
         let mut steps = Vec::from_iter(tells_first.then_some(Step::TellApp { is_last: last.has_app }));
-        let longest = self.offsets.len().max(self.consumers.len()).max(self.holds.len());
-        let needs_step = last.has_grant || has_rows || last.needs_item;
+        let offsets = Vec::from_iter(BTreeSet::from_iter(self.offsets.iter().chain(&self.renamed).copied()));
+        let longest = offsets.len().max(self.consumers.len()).max(self.holds.len());
+        let needs_step = last.has_grant || has_rows || last.needs_item || self.meta.is_some();
         let count = longest.div_ceil(STEP_MAX).max(usize::from(needs_step));
         steps.extend((0..count).map(|step| {
             Step::Erase(Erase {
-                offsets: chunk(&self.offsets, step),
+                offsets: chunk(&offsets, step),
                 consumers: chunk(&self.consumers, step),
                 holds: chunk(&self.holds, step),
                 is_last: last.needs_item && step + 1 == count,
+                alias: self.alias.clone(),
+                meta: self.meta.clone().filter(|_| step == 0),
                 ..empty_step(room.clone(), life, user)
             })
         }));
@@ -60,6 +65,8 @@ pub(crate) fn empty_step(room: RoomName, life: LifeId, user: &UserId) -> Erase {
         holds: Vec::new(),
         seed: MessageId::generate(),
         is_last: false,
+        alias: None,
+        meta: None,
     }
 }
 

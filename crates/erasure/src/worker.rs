@@ -14,9 +14,13 @@ use roomkeeper_cluster::{
 use roomkeeper_export::removals::erased_event;
 use roomkeeper_owner::{Call, Deadline, Rooms, publish_of};
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_room::{Command, Delete, Due, Erase, Outcome, Refusal, RowsError};
+use roomkeeper_room::{
+    Command, Delete, Due, Erase, Membership, MembershipChange, Outcome, Refusal, RowsError,
+};
 use roomkeeper_room::{read, trash};
-use roomkeeper_types::{LifeId, NameError, ReservedName, RoomName, ShardId, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    LifeId, MessageId, NameError, ReservedName, RoomName, ShardId, Timestamp, UserId, Via,
+};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -180,8 +184,8 @@ impl Worker<'_> {
     /// Walks the shard from the jobs' common checkpoint.
     async fn erase_in_rooms(&self, jobs: &[Erasure], counts: &mut [Counts]) -> Result<(), Error> {
         let reaches_unknown_authors = jobs.iter().any(|job| job.reaches_unknown_authors);
-        let mut survey =
-            Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), reaches_unknown_authors);
+        let (users, aliases) = jobs.iter().map(|job| (job.user.clone(), job.alias.clone())).unzip();
+        let mut survey = Survey::new(users, reaches_unknown_authors).with_aliases(aliases);
         let mut next = Some(Position::default());
         for (index, job) in jobs.iter().enumerate() {
             if let Some(checkpoint) = self.checkpoint(job) {
@@ -241,6 +245,10 @@ impl Worker<'_> {
         work: Work,
         counts: &mut Counts,
     ) -> Result<(), Error> {
+        // First, because every step revokes the grant.
+        if job.deletes_empty_groups && work.may_manage {
+            self.disband(room, &job.user).await?;
+        }
         for step in work.steps(room, life, &job.user) {
             match step {
                 Step::Erase(erase) => counts.messages += self.erase(erase).await?,
@@ -379,6 +387,20 @@ impl Worker<'_> {
                 }
                 other => return Err(Error::Outcome(other.into())),
             }
+        }
+    }
+
+    /// Deletes a room as its manager would, if that is this user and no other member is left.
+    async fn disband(&self, room: &RoomName, user: &UserId) -> Result<(), Error> {
+        // The ownership adds the webhooks.
+        let change =
+            MembershipChange::Disband { webhooks: Vec::new(), keep_ms: self.rooms.host().keep_deleted_ms() };
+        let membership =
+            Membership { room: room.clone(), user: user.clone(), seed: MessageId::generate(), change };
+        match self.submit(Command::Membership(membership)).await? {
+            // After a refusal, the name has no room that the user is alone in.
+            Outcome::Deleted { .. } | Outcome::Refused(_) => Ok(()),
+            other => Err(Error::Outcome(other.into())),
         }
     }
 

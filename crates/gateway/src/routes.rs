@@ -8,7 +8,7 @@ use axum::body::to_bytes;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get, head, post, put};
+use axum::routing::{any, delete, get, head, post, put};
 use http::header::{
     ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
@@ -32,7 +32,9 @@ use crate::http::commands::Form;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
 use crate::http::response::{error_with, refused};
-use crate::http::{badges, commands, manage, proofs, search, sessions, show, sign_in, transfer, users};
+use crate::http::{
+    badges, commands, manage, members, proofs, search, sessions, show, sign_in, transfer, users,
+};
 use crate::origins::check_near;
 use crate::socket::handshake;
 use crate::{events, fallback, link};
@@ -43,6 +45,8 @@ const SEARCH: &str = "/v1/search";
 const UNREAD: &str = "/v1/unread";
 const USER: &str = "/v1/users/{user}";
 const BLOCK: &str = "/v1/users/{user}/blocks/{other}";
+const DIRECT: &str = "/v1/direct";
+const MEMBERSHIP: &str = "/v1/users/{user}/rooms/{room}";
 const CURSOR: &str = "/v1/rooms/{room}/cursors/{consumer}";
 const ROWS: &str = "/v1/rooms/{room}/rows";
 const EXPORT: &str = "/v1/rooms/{room}/export";
@@ -76,6 +80,8 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(ROOM, get(show::show).patch(manage::set_options))
         .route(USER, get(users::show))
         .route(BLOCK, put(users::set_block).delete(users::set_block))
+        .route(DIRECT, post(members::direct))
+        .route(MEMBERSHIP, delete(members::leave))
         .route(CURSOR, get(show::cursor))
         .route(ROWS, get(manage::rows))
         .route(EXPORT, get(transfer::export))
@@ -347,6 +353,8 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
         (&Method::POST, UNREAD) => CommandKind::Unread,
         (&Method::GET, PROOFS | USER) => CommandKind::History,
         (&Method::PUT | &Method::DELETE, BLOCK) => CommandKind::Publish,
+        (&Method::POST, DIRECT) => CommandKind::Create,
+        (&Method::DELETE, MEMBERSHIP) => CommandKind::Revoke,
         (&Method::POST, SESSIONS | SESSION) => CommandKind::Publish,
         (&Method::DELETE, SESSION) => CommandKind::Delete,
         _ => return None,

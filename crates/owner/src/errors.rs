@@ -42,12 +42,13 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         | Refusal::NeedsManage
         | Refusal::MentionOfAll
         | Refusal::Erased
+        | Refusal::Removed(_)
         | Refusal::ProtectedManager(_) => Error::new(ErrorCode::Forbidden, text),
         Refusal::NoGrant(_) => Error::caused_by(Cause::NoGrant, text),
         Refusal::Restricted { until } => {
             Error { until: Some(*until), ..Error::caused_by(Cause::Restricted, text) }
         }
-        Refusal::LastManager(_) => Error::new(ErrorCode::Conflict, text),
+        Refusal::LastManager(_) | Refusal::NotAlone(_) => Error::new(ErrorCode::Conflict, text),
         Refusal::Target { error, .. } => match error {
             TargetError::Unknown | TargetError::NoStream => Error::new(ErrorCode::NotFound, text),
             TargetError::Trimmed { first } => {

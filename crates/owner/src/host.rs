@@ -17,11 +17,12 @@ use cluster::{Clock, JobKind, ProofKey, Relayed, SessionSecret};
 use futures::future::BoxFuture;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster as cluster;
+use roomkeeper_export::removals::Erased;
 use roomkeeper_net::Connections;
 use roomkeeper_room::{Command, Rows, RowsError};
 use roomkeeper_types::{
     Apps, Epoch, LogPosition, MessageId, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount, ShardId,
-    Timestamp,
+    Timestamp, UserId,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -85,6 +86,15 @@ pub trait Host: Send + Sync + 'static {
     /// The records of erasures, as far as this node has applied them.
     fn erasures(&self) -> Vec<Bytes> {
         Vec::new()
+    }
+
+    /// The erased user who has this alias, unless the cluster has forgotten that erasure.
+    fn erased_user(&self, alias: &UserId) -> Option<UserId> {
+        // Most of the 10,000 records need not be parsed.
+        let has_alias = |record: &&Bytes| String::from_utf8_lossy(record).contains(alias.as_str());
+        let records = self.erasures();
+        let mut erased = records.iter().filter(has_alias).filter_map(|record| Erased::decode(record).ok());
+        erased.find(|erased| erased.alias.as_ref() == Some(alias)).map(|erased| erased.user)
     }
 
     /// Whether the cluster has format 8, as far as this node knows.

@@ -113,6 +113,7 @@ impl Import {
         let header = self.adapt(header).await?;
         let changed_options = changes(exported, header.options);
         let removals = Removals::open(self, &reader, &header).await?;
+        let header = Header { creator: removals.creator(), ..header };
         let life = self.step(Step::Begin { header, replace: self.replace }, &[]).await?;
         let imported = self.complete((life, changed_options), removals, &mut reader, input).await;
         if imported.is_err()

@@ -86,6 +86,11 @@ impl<'a> Removals<'a> {
         Ok(removals)
     }
 
+    /// The room's creator, under an alias if that user was erased.
+    pub(crate) fn creator(&self) -> Option<UserId> {
+        self.filter.creator()
+    }
+
     /// Reads the redactions in a room's log. Those of format 3 have no tombstones.
     async fn find(&mut self, name: RoomName) -> Result<Original, Error> {
         let mut seen = None::<Position>;

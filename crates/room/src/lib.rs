@@ -10,6 +10,7 @@ mod entry;
 
 // A message as readers see it.
 mod item;
+mod names;
 
 // The hashes of rooms and messages.
 pub mod hash;
@@ -54,6 +55,7 @@ pub use apply::import::staging::count_staged;
 pub use apply::messages::edits::EDITS_MAX;
 pub use apply::outcome::{RefusedIds, TargetError};
 pub use apply::removal::deletions::DeletedRoom;
+pub use apply::removal::erase::CACHED_ITEMS_MAX;
 pub use apply::removal::trimmed::{Authorship, authorship};
 pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use entry::app_fence::AppFence;
@@ -65,6 +67,7 @@ pub use entry::command::file::{
     APPEND_BYTES_MAX, FileKey, NewUpload, OBJECT_BYTES_MAX, PIECE_BYTES, PIECES_MAX, Piece, PieceContent,
     UPLOAD_IDLE_MS, Upload, UploadError, UploadLimits, UploadStep,
 };
+pub use entry::command::membership::{MEMBERSHIP_NEEDS_FORMAT_8, Membership, MembershipChange};
 pub use entry::command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
     Import, NewMessage, Payload, PayloadKind, Publish, Refuse, RoomOptions, Rules, SetOptions, Trash, Trim,

@@ -5,9 +5,11 @@
 
 mod access;
 mod action;
+mod alias;
 mod app;
 mod attributes;
 mod conversation;
+mod direct;
 mod files;
 mod grant_start;
 mod ids;
@@ -34,6 +36,7 @@ pub use conversation::{
     MEMBERS_MAX, MENTIONS_MAX, META_BYTES_MAX, Member, Mentions, NotifyLevel, NotifySetting,
     SMALL_ROOM_GRANTS, thread_consumer,
 };
+pub use direct::DirectMeta;
 pub use files::{Attachment, FILES_MAX, LINKS_MAX, MEDIA_TYPE_DEFAULT, THUMBNAIL_BYTES_MAX, clean_file_name};
 pub use grant_start::{GrantStart, Origin, RestoredLog};
 pub use ids::{ClusterId, FileId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};

@@ -22,7 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::backlog::{Backlog, Ticket};
 use crate::inbox::{Inbox, Notice};
-use crate::jobs::{Attempted, Jobs, Loaded, Step};
+use crate::jobs::{Attempted, ErasedUser, Jobs, Loaded, Step};
 use crate::progress::{Incident, LogLimit, Progress};
 use crate::rows::{Cursors, ScanAfter, Scanned};
 use crate::throttle::{Lane, Throttle};
@@ -56,6 +56,8 @@ pub struct Environment {
     pub revocations: watch::Receiver<Arc<Revocations>>,
     /// Reaches the receivers.
     pub transport: Arc<dyn Transport>,
+    /// Finds the erased user who has an alias.
+    pub erased_user: ErasedUser,
     /// Most rooms in the backlog. Further ones wait in the rows until a scan has space for them.
     pub rooms_max: usize,
 }
@@ -120,8 +122,16 @@ impl Dispatcher {
         let backlog = Backlog::new(webhook.notify.map(NotifyOptions::delay), environment.rooms_max);
         let cursors = Cursors::of(&webhook);
         let revocations = environment.revocations.clone();
-        let jobs =
-            Arc::new(Jobs { cursors, webhook, reads, revocations, transport, notified: Mutex::default() });
+        let erased_user = environment.erased_user.clone();
+        let jobs = Arc::new(Jobs {
+            cursors,
+            webhook,
+            reads,
+            revocations,
+            transport,
+            erased_user,
+            notified: Mutex::default(),
+        });
         let handle =
             Arc::new(Handle { jobs, inbox: Inbox::new(environment.rooms_max), progress: Mutex::default() });
         let mut dispatcher = Self {

@@ -10,7 +10,7 @@ use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::Reads;
 use roomkeeper_owner::host::{Completion, Owned, SubmitError, View};
 use roomkeeper_room::{Command, DeletedRoom, Outcome, Refusal, RowsError};
-use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
+use roomkeeper_types::{Attributes, ItemKind, LifeId, Offset, RoomName, Timestamp, UserId};
 use tokio::sync::oneshot;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -24,6 +24,9 @@ use crate::returned;
 use crate::rows::{Cursors, Position, ScanAfter, Scanned, read_batch};
 use crate::transport::{Failure, REQUEST_TIMEOUT, Request, Transport};
 use crate::webhook::Webhook;
+
+/// Returns the erased user who has an alias, unless the cluster has forgotten that erasure.
+pub(crate) type ErasedUser = Arc<dyn Fn(&UserId) -> Option<UserId> + Send + Sync>;
 
 /// What an attempt is to send.
 #[derive(Debug)]
@@ -95,6 +98,7 @@ pub(crate) struct Jobs {
     pub(crate) reads: Reads,
     pub(crate) revocations: watch::Receiver<Arc<Revocations>>,
     pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) erased_user: ErasedUser,
     /// Empty unless the webhook notifies.
     pub(crate) notified: Mutex<Notified>,
 }
@@ -143,13 +147,22 @@ impl Jobs {
             .reads
             .read(&owned.view(), move |view| read_batch(view, &jobs.webhook, life, next, end, items_max))
             .await;
-        let batch = match read {
+        let mut batch = match read {
             // A former owner may not have heard of a redaction.
             _ if !owned.is_current() => return Attempted::Postponed,
             Ok(Some(batch)) => batch,
             Ok(None) => return self.forget(&owned, life, next).await,
             Err(error) => return Attempted::Unreadable(unreadable(error)),
         };
+        // The receiver keeps old messages under the name, and must drop them.
+        for item in &mut batch.items {
+            let Attributes { kind: ItemKind::Erasure, user: Some(alias), .. } = item.attributes() else {
+                continue;
+            };
+            if let Some(user) = alias.is_alias().then(|| (self.erased_user)(&alias)).flatten() {
+                item.rename(&alias, &user);
+            }
+        }
         let (missed, end, room_end) = (batch.missed.clone(), batch.end(), batch.room_end);
         let cause = match batch.deletion {
             Some(_) => "deleting the room",

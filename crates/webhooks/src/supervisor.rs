@@ -111,8 +111,9 @@ fn start(
 }
 
 fn environment(rooms: &Rooms, client: Client) -> Environment {
-    let host = rooms.host().clone();
+    let (host, knowing) = (rooms.host().clone(), rooms.host().clone());
     Environment {
+        erased_user: Arc::new(move |alias| knowing.erased_user(alias)),
         shards: host.shards(),
         clock: host.clock(),
         revocations: host.revocations(),

@@ -154,6 +154,25 @@ async fn redaction_and_erasure_remove_content_from_the_open_folder() {
 }
 
 #[tokio::test]
+async fn erasure_with_an_alias_removes_the_name_and_the_content_from_the_open_folder() {
+    const ALIAS: &str = "~erased:0123456789abcdef";
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    say(&cluster, "eve@example.com", "secret");
+    say(&cluster, "bob", "kept");
+    let outbox = online(&cluster, folder.path()).await;
+    let timeline = outbox.timeline(&room());
+    shows(&timeline, "secret kept").await;
+
+    cluster.rename("eve@example.com", ALIAS);
+    let erasure = Attributes::of_user(ItemKind::Erasure, ALIAS.parse().unwrap(), Actions::NONE);
+    cluster.append("op", erasure, Data::Withheld);
+    shows(&timeline, "- kept erasure").await;
+    outbox.close().await;
+    let files = on_disk(folder.path());
+    assert!(files.contains(ALIAS) && !files.contains("eve@") && !files.contains("secret"), "{files}");
+}
+
+#[tokio::test]
 async fn changes_made_offline_show_at_once_and_are_sent_after_a_restart() {
     let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
     let ids = ["a", "secret"].map(|words| say(&cluster, "ann", words));

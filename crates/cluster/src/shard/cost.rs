@@ -50,6 +50,7 @@ fn items(command: &Command) -> usize {
         | Command::FenceReadOnly(_)
         | Command::SetOptions(_)
         | Command::Grant(_)
+        | Command::Membership(_)
         | Command::Commit(_)
         | Command::Forward(_)
         | Command::Describe(_)

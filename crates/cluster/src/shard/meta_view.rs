@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use roomkeeper_meta::{Published, Records};
-use roomkeeper_room::Command;
+use roomkeeper_room::{Command, Membership, MembershipChange};
 use roomkeeper_types::{ConsumerId, RoomName};
 
 use crate::meta::Meta;
@@ -29,6 +29,12 @@ impl MetaView {
         let webhooks = reporters(&records, room);
         match command {
             Command::Trash(trash) => trash.webhooks = webhooks,
+            Command::Membership(Membership {
+                change: MembershipChange::Disband { webhooks: named, .. },
+                ..
+            }) => {
+                *named = webhooks;
+            }
             Command::Delete(delete) if !webhooks.is_empty() => {
                 *command = Command::DeleteAndReport(delete.clone(), webhooks);
             }

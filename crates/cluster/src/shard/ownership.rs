@@ -222,7 +222,7 @@ impl Ownership {
             tokio::spawn(async move { done.complete(Err(SubmitError::Unknown(why))) });
             return;
         }
-        if matches!(command, Command::Delete(_) | Command::Trash(_)) {
+        if matches!(command, Command::Delete(_) | Command::Trash(_) | Command::Membership(_)) {
             self.inner.view.add_reporters(&mut command);
         }
         self.inner.queue.submit(command, done).await;
@@ -237,6 +237,13 @@ impl Ownership {
     fn fit_format(&self, command: &mut Command) -> Result<(), &'static str> {
         if command.needs_format_5() && !self.has_format_5() {
             return Err(CONVERSATIONS_NEED_FORMAT_5);
+        }
+        let is_of_members = match command {
+            Command::Erase(erase) => erase.needs_format_8(),
+            _ => matches!(command, Command::Membership(_)),
+        };
+        if is_of_members && self.inner.meta.borrow().format() < Format(8) {
+            return Err(roomkeeper_room::MEMBERSHIP_NEEDS_FORMAT_8);
         }
         if command.needs_format_3().is_some() && self.inner.meta.borrow().format() == Format::UNMARKED {
             return command.fit_format_2();

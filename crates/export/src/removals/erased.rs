@@ -19,6 +19,9 @@ pub struct Erased {
     pub id: MessageId,
     /// `None` while it runs.
     pub finished: Option<Timestamp>,
+    /// What replaces the user's name. `None`: the erasure began before format 8, and left the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alias: Option<UserId>,
 }
 
 impl Erased {

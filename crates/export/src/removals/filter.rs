@@ -1,14 +1,15 @@
-//! Removes erased and redacted content from the records of an export, and adds the items that tell readers to drop their copies.
+//! Removes erased names, and erased and redacted content, from the records of an export, and adds the items that tell readers to drop their copies.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 
+use bytes::Bytes;
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::transfer::{FileRecord, Header, Record, erasure_timer_id, redaction_timer_id};
-use roomkeeper_room::{Item, Payload, Sender};
+use roomkeeper_room::{CACHED_ITEMS_MAX, Item, Payload, Sender};
 use roomkeeper_types::{
-    Actions, Attachment, Attributes, Epoch, FileId, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId,
-    Via,
+    Actions, Attachment, Attributes, DirectMeta, Epoch, FileId, ItemKind, MessageId, Offset, RoomName,
+    Timestamp, UserId, Via,
 };
 
 use super::erased::redacted_event;
@@ -36,6 +37,8 @@ struct Traces {
     /// Whether readers may have content of the user, unless the export has the `erasure` item.
     has_content: bool,
     has_item: bool,
+    /// Whether the user wrote trimmed messages, whose copies only the name identifies.
+    has_trimmed: bool,
 }
 
 /// Filters one export. Records must pass in their order.
@@ -53,6 +56,8 @@ pub struct Filter {
     users: HashSet<UserId>,
     /// The items of erased users. Streams that reply to them count as redacted.
     erased_items: HashSet<MessageId>,
+    /// Those among the newest items that lost their content here, with their senders' indexes in `erasures`. Devices may have them.
+    cached: VecDeque<(Offset, MessageId, usize)>,
     /// The targets of known redactions that the export lacks.
     redactions: HashSet<MessageId>,
     /// The items that lost their content here, if later records may refer to them, with their new digests.
@@ -69,6 +74,8 @@ pub struct Filter {
     newest: Timestamp,
     /// Whether the export is dated, and any user who was erased since may have written its trimmed messages.
     lacks_authors: bool,
+    /// Whether it lists the authors of all trimmed messages.
+    has_all_authors: bool,
     next: Offset,
 }
 
@@ -90,6 +97,7 @@ impl Filter {
             let is_same = other.user == kept.user;
             if is_same {
                 kept.finished = kept.finished.zip(other.finished).map(|(a, b)| a.max(b));
+                kept.alias = kept.alias.take().or(other.alias.take());
             }
             is_same
         });
@@ -106,6 +114,7 @@ impl Filter {
             untold: erasures.iter().map(|erased| erased.id).collect(),
             users: HashSet::new(),
             erased_items: HashSet::new(),
+            cached: VecDeque::new(),
             redactions: HashSet::new(),
             emptied: HashMap::new(),
             removed_files: Vec::new(),
@@ -114,10 +123,18 @@ impl Filter {
             original: original.clone(),
             newest: as_of.map_or(header.created, |as_of| as_of.time),
             lacks_authors: as_of.is_some() && header.first > Offset::FIRST && original.user().is_none(),
+            has_all_authors: header.first == Offset::FIRST,
             next: header.first,
             erasures,
             header,
         })
+    }
+
+    /// The room's creator, as the imported room has it.
+    #[must_use]
+    pub fn creator(&self) -> Option<UserId> {
+        let creator = self.header.creator.as_ref()?;
+        Some(self.alias_of(creator, self.header.created).unwrap_or(creator).clone())
     }
 
     /// What to ask the original before the record passes. An edit or part also asks about its message, whose record may follow it.
@@ -151,7 +168,10 @@ impl Filter {
     pub fn pass(&mut self, mut record: Record) -> Result<Option<Record>, FilterError> {
         let mut is_removed = false;
         match &mut record {
-            Record::Message(item) => self.pass_item(item),
+            Record::Message(item) => {
+                self.pass_item(item);
+                self.rename(item);
+            }
             Record::File(FileRecord { id, .. }) | Record::Piece(id, _) => {
                 is_removed = self.removed_files.contains(id);
             }
@@ -168,13 +188,20 @@ impl Filter {
                 is_removed = self.meet(user, self.newest).is_some();
             }
             Record::Grant { user, .. } => is_removed = self.meet_author(user),
-            Record::Author(Some(user)) => drop(self.meet_author(user)),
-            Record::Author(None) => self.lacks_authors = false,
+            Record::Author(Some(user)) => {
+                if let Some(traces) = self.meet(user, self.newest) {
+                    (traces.has_content, traces.has_trimmed) = (true, true);
+                }
+            }
+            Record::Author(None) => (self.lacks_authors, self.has_all_authors) = (false, true),
+            Record::Description { meta: Some(meta), .. } => {
+                *meta = self.marked(meta).unwrap_or_else(|| meta.clone());
+            }
             Record::Leaf(_)
             | Record::Cursor { user: None, .. }
             | Record::Sender(..)
             | Record::Lineage(_)
-            | Record::Description { .. }
+            | Record::Description { meta: None, .. }
             | Record::Timer { .. } => {}
         }
         Ok((!is_removed).then_some(record))
@@ -233,16 +260,21 @@ impl Filter {
         {
             later.into_iter().for_each(|index| self.traces.entry(index).or_default().has_content = true);
         }
-        // An item would also remove what a new user of the name has written.
-        let authors = self
-            .traces
-            .iter()
-            .filter(|(index, it)| it.has_content && !it.has_item && !self.reused.contains(index));
-        let erasures: Vec<_> = authors
-            .map(|(index, _)| {
-                Attributes::of_user(ItemKind::Erasure, self.erasures[*index].user.clone(), Actions::NONE)
-            })
-            .collect();
+        let mut erasures = Vec::new();
+        for (index, traces) in self.traces.iter().filter(|(_, it)| it.has_content && !it.has_item) {
+            let Erased { user, alias, .. } = &self.erasures[*index];
+            let shown = match alias.as_ref().filter(|_| self.has_all_authors && !traces.has_trimmed) {
+                Some(alias) => {
+                    let own = self.cached.iter().filter(|(.., sender)| sender == index);
+                    self.unannounced.extend(own.map(|(_, id, _)| *id));
+                    alias
+                }
+                // The item would also remove what a new user of the name has written.
+                None if self.reused.contains(index) => continue,
+                None => user,
+            };
+            erasures.push(Attributes::of_user(ItemKind::Erasure, shown.clone(), Actions::NONE));
+        }
         let redactions = self.unannounced.iter().map(|id| Attributes::of_target(ItemKind::Redaction, *id));
         let items = redactions.chain(erasures).zip(self.next.get()..).map(move |(attributes, offset)| Item {
             offset: Offset(offset),
@@ -261,6 +293,8 @@ impl Filter {
     fn pass_item(&mut self, item: &mut Item) {
         self.next = self.next.next();
         self.removed_files.clear();
+        self.cached
+            .pop_front_if(|(offset, ..)| item.offset.get().saturating_sub(offset.get()) >= CACHED_ITEMS_MAX);
         self.newest = self.newest.max(item.time);
         self.untold.remove(&item.id);
         let attributes = item.payload.attributes().unwrap_or_default();
@@ -272,12 +306,14 @@ impl Filter {
         }
         if item.via == Via::Client && matches!(attributes.kind, ItemKind::Message | ItemKind::Edit) {
             match self.meet(&item.from, item.time) {
-                Some(traces) => *traces = Traces { has_content: true, has_item: false },
+                Some(traces) => (traces.has_content, traces.has_item) = (true, false),
                 None => self.reused.extend(self.index_of(&item.from)),
             }
         }
         if self.is_erased(item) {
             self.erased_items.insert(item.id);
+            let sender = self.index_of(&item.from).filter(|_| item.has_content());
+            self.cached.extend(sender.map(|sender| (item.offset, item.id, sender)));
         } else if item.question().is_some_and(|question| self.erased_items.contains(&question)) {
             self.redactions.insert(item.id);
         }
@@ -300,6 +336,31 @@ impl Filter {
         }
         self.removed_files.extend(attributes.files().iter().flat_map(Attachment::ids));
         item.payload = item.payload.without_content(true);
+    }
+
+    /// Gives the users who were erased after an item their aliases.
+    fn rename(&mut self, item: &mut Item) {
+        // In a room that has trimmed messages, it may be all that tells devices to drop them.
+        if item.attributes().kind == ItemKind::Erasure && self.header.first > Offset::FIRST {
+            return;
+        }
+        for user in item.users() {
+            self.remember(&user);
+            if let Some(alias) = self.alias_of(&user, item.time) {
+                item.rename(&user, alias);
+            }
+        }
+    }
+
+    /// The `meta` of a direct conversation that names a user who was erased after its creation, without that name.
+    fn marked(&self, meta: &[u8]) -> Option<Bytes> {
+        let meta = DirectMeta::parse(meta)?;
+        let is_erased = meta.users().any(|user| self.alias_of(&user, self.header.created).is_some());
+        is_erased.then(|| meta.after_erasure())?
+    }
+
+    fn alias_of(&self, user: &UserId, time: Timestamp) -> Option<&UserId> {
+        self.erasures[self.covering(user, time)?].alias.as_ref()
     }
 
     fn pass_id(&mut self, id: MessageId, known: &mut KnownId) {
@@ -335,11 +396,15 @@ impl Filter {
 
     /// Notes that the room knew a user at this time. Returns the user's traces if an erasure covers that time.
     fn meet(&mut self, user: &UserId, time: Timestamp) -> Option<&mut Traces> {
+        self.remember(user);
+        let index = self.covering(user, time)?;
+        Some(self.traces.entry(index).or_default())
+    }
+
+    fn remember(&mut self, user: &UserId) {
         if self.users.len() < USERS_MAX && !self.users.contains(user) {
             self.users.insert(user.clone());
         }
-        let index = self.covering(user, time)?;
-        Some(self.traces.entry(index).or_default())
     }
 
     /// Notes a user who may have written trimmed messages. Returns whether the user was erased after the export.

@@ -67,7 +67,7 @@ fn entry_of_format_4_stages_nothing_of_a_conversation() {
 fn erased_user_loses_settings_and_mentions() {
     let mut parts = parse(SAMPLE).unwrap().into_iter().map(|(_, part)| part);
     let Some(Part::Header(header)) = parts.next() else { panic!("no header") };
-    let erased = Erased { user: "ann".parse().unwrap(), id: MessageId([9; 16]), finished: None };
+    let erased = Erased { user: "ann".parse().unwrap(), id: MessageId([9; 16]), finished: None, alias: None };
     let mut filter = Filter::new(&"team".parse().unwrap(), header, None, vec![erased]).unwrap();
     let mut users = Vec::new();
     for part in parts {
@@ -89,8 +89,12 @@ fn export_with_settings_is_dated_so_that_those_made_after_an_erasure_stay() {
     assert!(Writer::open(&shard.rows, &room, true).unwrap().unwrap().needs_date());
 
     // The erasure is newer than every item.
-    let erased =
-        Erased { user: "ann".parse().unwrap(), id: MessageId([9; 16]), finished: Some(Timestamp(700)) };
+    let erased = Erased {
+        user: "ann".parse().unwrap(),
+        id: MessageId([9; 16]),
+        finished: Some(Timestamp(700)),
+        alias: None,
+    };
     let settings_kept = |time| {
         let mut parts = parse(SAMPLE).unwrap().into_iter().map(|(_, part)| part);
         let Some(Part::Header(header)) = parts.next() else { panic!("no header") };

@@ -148,7 +148,12 @@ fn file_that_is_left_out_keeps_its_description() {
 fn erased_or_redacted_message_loses_its_files() {
     let (header, records) = records(SAMPLE);
     let Record::Message(first) = &records[0] else { panic!("no message") };
-    let ann = Erased { user: first.from.clone(), id: MessageId([9; 16]), finished: Some(Timestamp(700)) };
+    let ann = Erased {
+        user: first.from.clone(),
+        id: MessageId([9; 16]),
+        finished: Some(Timestamp(700)),
+        alias: None,
+    };
     for (erasures, redactions) in [(vec![ann], Vec::new()), (Vec::new(), vec![first.id])] {
         let mut filter = Filter::new(&"team".parse().unwrap(), header.clone(), None, erasures).unwrap();
         filter.add_redactions(redactions).unwrap();

@@ -6,13 +6,20 @@ use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_room::{Item, Payload, PayloadKind};
-use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, StreamStep, Timestamp, Via};
+use roomkeeper_types::{
+    Actions, Attributes, Epoch, ItemKind, Mentions, MessageId, Offset, StreamStep, Timestamp, UserId, Via,
+};
 
 use crate::shard::parse;
 use crate::{ROOM, VERSION_1};
 
 fn erased(user: &str) -> Erased {
-    Erased { user: user.parse().unwrap(), id: MessageId([99; 16]), finished: Some(Timestamp(10)) }
+    Erased {
+        user: user.parse().unwrap(),
+        id: MessageId([99; 16]),
+        finished: Some(Timestamp(10)),
+        alias: None,
+    }
 }
 
 /// For a room of Ann, who was erased at the time 10.
@@ -173,4 +180,44 @@ fn hold_is_left_out_if_one_of_its_messages_was_confirmed_and_redacted_since() {
     let asked = filter.probes(&record).into_iter().map(|(Probe::Kept(id, _) | Probe::Trimmed(id, _))| id);
     filter.add_redactions(asked.filter(|id| *id == redacted).collect()).unwrap();
     assert_eq!(filter.pass(record), Ok(None));
+}
+
+#[test]
+fn erased_user_gets_the_alias_and_a_new_user_of_the_name_does_not() {
+    let alias = UserId::generate_alias();
+    let (_, Part::Header(header)) = parse(VERSION_1).unwrap().remove(0) else { panic!("no header") };
+    let header = Header {
+        created: Timestamp(0),
+        creator: "ann".parse().ok(),
+        first: Offset::FIRST,
+        app: None,
+        ..header
+    };
+    let (room, ann) = (ROOM.parse().unwrap(), Erased { alias: Some(alias.clone()), ..erased("ann") });
+    let mut filter = Filter::new(&room, header, None, vec![ann.clone()]).unwrap();
+    assert_eq!(filter.creator().as_ref(), Some(&alias));
+
+    let description = |meta: &'static str| Record::Description { meta: Some(meta.into()), receipts: true };
+    let passed = filter.pass(description(r#"{"direct":true,"opener":"ann"}"#));
+    assert_eq!(passed, Ok(Some(description(r#"{"direct":true,"erased":true}"#))));
+    let mention =
+        Attributes::default().mentioning(Some(Mentions { all: false, users: vec![ann.user.clone()] }));
+    let mut users = |record| match filter.pass(record) {
+        Ok(Some(Record::Message(item))) => item.users(),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(users(item("ann", 1, &Attributes::default()))[0], alias);
+    assert_eq!(users(item("bob", 2, &mention))[1], alias);
+    assert_eq!(users(item("ann", 11, &Attributes::default())), [ann.user]);
+
+    let announced =
+        filter.announcements(&room, Timestamp(20), MessageId::generate).map(|record| match record {
+            Record::Message(item) => item.attributes(),
+            other => panic!("{other:?}"),
+        });
+    let redaction = Attributes::of_target(ItemKind::Redaction, MessageId([1; 16]));
+    assert_eq!(
+        Vec::from_iter(announced),
+        [redaction, Attributes::of_user(ItemKind::Erasure, alias, Actions::NONE)]
+    );
 }

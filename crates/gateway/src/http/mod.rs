@@ -3,10 +3,12 @@
 pub(crate) mod badges;
 pub(crate) mod commands;
 pub(crate) mod credentials;
+mod direct_names;
 pub(crate) mod forward;
 mod history;
 mod keep_alive;
 pub(crate) mod manage;
+pub(crate) mod members;
 pub(crate) mod proofs;
 pub(crate) mod redirect;
 pub(crate) mod request;

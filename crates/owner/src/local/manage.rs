@@ -101,7 +101,7 @@ impl LocalRoom {
     }
 
     /// Runs an operation that deletes messages, and records `act` unless the operation is known not to have happened.
-    async fn audited<T: Send + 'static>(
+    pub(super) async fn audited<T: Send + 'static>(
         &self,
         act: audit::Act,
         operation: impl Future<Output = Result<T, Error>> + Send + 'static,

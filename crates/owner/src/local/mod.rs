@@ -17,6 +17,7 @@ mod limits;
 mod list;
 mod manage;
 mod members_only;
+mod membership;
 mod page;
 mod proofs;
 mod read;

@@ -9,7 +9,7 @@ use roomkeeper_protocol::Error;
 use roomkeeper_room::lineage::original_life;
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Item, RowsError, Tree, TreeHash, leaf};
-use roomkeeper_types::{ClusterId, LifeId, Offset};
+use roomkeeper_types::{ClusterId, LifeId, Offset, UserId};
 use tokio::time::timeout;
 
 use super::{LocalRoom, VisibleRoom};
@@ -29,7 +29,7 @@ const LIMIT_MAX: u64 = 250;
 pub struct Proven {
     /// The message's offset.
     pub offset: Offset,
-    /// The message as its proof has it; `None`: it is trimmed, redacted, or hidden by the reader's grant.
+    /// The message as its proof has it; `None`: it is trimmed, redacted, renamed by an erasure, or hidden by the reader's grant.
     pub message: Option<String>,
     /// The inclusion proof of RFC 6962.
     pub proof: Vec<TreeHash>,
@@ -114,8 +114,9 @@ impl LocalRoom {
             let original = original_life(&view, life)?;
             let line = |item: &Item, is_hidden: bool| {
                 let is_redacted = item.payload.attributes().is_some_and(|attributes| attributes.is_redacted);
+                let is_renamed = item.users().iter().any(UserId::is_alias);
                 // JSON data is checked when it is published. If it is not text after all, its proof will not fit.
-                (!is_redacted && !is_hidden)
+                (!is_redacted && !is_renamed && !is_hidden)
                     .then(|| String::from_utf8_lossy(&leaf(&name, original, item)).into_owned())
             };
             kept.iter()

@@ -58,11 +58,15 @@ impl Guard {
     /// Applies the batch's changes of the user's grant, from `from` on. Returns the offset at which it loses `subscribe`, if it does.
     pub(super) fn follow_grants(&mut self, batch: &Batch, from: Offset) -> Option<Offset> {
         let Self::Member { user, since } = self else { return None };
-        for change in grant_changes(batch).filter(|change| change.offset >= from && change.user == user) {
+        // A subscriber that lags reads renamed items. They may be its own, which joining again finds out.
+        let may_be_own = |named: &UserId| named == user || named.is_alias();
+        for change in grant_changes(batch).filter(|change| change.offset >= from && may_be_own(change.user)) {
             if !change.actions.has(Action::Subscribe) {
                 return Some(change.offset);
             }
-            if let Some(start) = batch.anchors().and_then(|anchors| anchors.get()?.of(change.item)) {
+            if change.user == user
+                && let Some(start) = batch.anchors().and_then(|anchors| anchors.get()?.of(change.item))
+            {
                 *since = Horizon(start).min(*since);
             }
         }

@@ -227,6 +227,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             }
             Command::Trash(trash) => self.trash(stamp, trash, effects),
             Command::Grant(grant) => self.grant(stamp, &grant, effects),
+            Command::Membership(membership) => self.change_membership(stamp, membership, effects),
             Command::Erase(erase) => self.erase(stamp, &erase, effects),
             Command::SetOptions(set) => self.set_options(stamp.time, &set, effects),
             Command::Trim(trim) => self.trim(stamp.time, &trim, effects),

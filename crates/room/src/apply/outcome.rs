@@ -124,6 +124,8 @@ pub enum Outcome {
         /// The offset of the change's item, or the room's last one if nothing changed.
         offset: Offset,
     },
+    /// The user has left or returned, now or before.
+    MembershipChanged,
     /// The step of an erasure is done.
     Erased {
         /// How many messages and edits lost their content in it.
@@ -250,6 +252,12 @@ pub enum Refusal {
     /// The change would leave the room without a manager (conflict).
     #[error("{0} is the room's last manager: grant manage to another user first, or delete the room")]
     LastManager(UserId),
+    /// The room is not deleted, because it has other members or the user does not manage it (conflict).
+    #[error("{0} is not the room's only member and manager any more: try again")]
+    NotAlone(UserId),
+    /// A user would return whom somebody else has removed (forbidden).
+    #[error("{0} was removed from this room: only a new grant lets them in")]
+    Removed(UserId),
     /// The room has as many grants as it may (too large).
     #[error("a room has at most {GRANTS_MAX} grants: revoke some first")]
     TooManyGrants,

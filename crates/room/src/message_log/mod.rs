@@ -46,7 +46,7 @@ pub(crate) struct MessageLog {
     ids: HashMap<MessageId, Option<KnownId>>,
     /// The messages that the run appended, by batch, in the order of their offsets. No batch is empty.
     appended: SmallVec<Arc<[Item]>, 4>,
-    /// The messages that the run redacted.
+    /// The messages that the run redacted or renamed.
     redacted: HashMap<Offset, Item>,
     tree: TreeWriter,
 }
@@ -208,9 +208,20 @@ impl MessageLog {
 
     /// Rewrites a message without its content, and leaves its id as it is.
     pub(crate) fn remove_content(&mut self, writes: &mut WriteBuffer, room: &mut RoomRow, mut item: Item) {
-        let former = item.payload.bytes.len() as u64;
+        let former_bytes = item.payload.bytes.len();
         item.payload = item.payload.without_content(true);
-        room.bytes = room.bytes.saturating_sub(former) + item.payload.bytes.len() as u64;
+        self.rewrite(writes, room, item, former_bytes);
+    }
+
+    /// Replaces a message whose payload had `former_bytes`. Its id, and the room's hash and tree, stay.
+    pub(crate) fn rewrite(
+        &mut self,
+        writes: &mut WriteBuffer,
+        room: &mut RoomRow,
+        item: Item,
+        former_bytes: usize,
+    ) {
+        room.bytes = room.bytes.saturating_sub(former_bytes as u64) + item.payload.bytes.len() as u64;
         writes.put(keys::message(self.life, item.offset), item.encode());
         self.redacted.insert(item.offset, item);
     }

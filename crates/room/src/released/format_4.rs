@@ -30,6 +30,7 @@ impl Command {
             | Self::Index(_) => false,
             // Its sender checks the format.
             Self::Trim(_)
+            | Self::Membership(_)
             | Self::DeleteAndReport(..)
             | Self::Trash(_)
             | Self::Blocks(_)

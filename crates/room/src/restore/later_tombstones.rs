@@ -15,8 +15,7 @@ use crate::apply::removal::tombstones::{Removed, Tombstone, TombstoneId, narrow_
 use crate::apply::run::open::OpenRoom;
 use crate::apply::run::overlay::{Run, Stamp};
 use crate::entry::command::{GrantChange, Rules};
-use crate::entry::due::{HoldId, TellId};
-use crate::entry::ran::derived_id;
+use crate::entry::due::HoldId;
 use crate::entry::wire::Reader;
 use crate::item::Item;
 use crate::read::target::Target;
@@ -141,13 +140,16 @@ impl OpenRoom {
             narrow_grant((saved.actions, saved.since), (latest.actions, latest.since), log);
         run.put(key, GrantRow { since, ..saved }.encode());
         let from = UserId::from(&self.row.name);
-        let id = derived_id(&[0; 16], self.life, TellId { at: self.row.next, place: 0 });
-        let by = Granter { sender: (&from, Via::Room), since, id };
+        let seed = MessageId([0; 16]);
+        if actions.is_empty() {
+            self.hand_over(run, &user, seed, stamp, &mut Vec::new())?;
+        }
+        let by = Granter { sender: (&from, Via::Room), since, id: self.next_id(seed) };
         self.change_grant(run, &GrantChange { user, actions, since: None }, by, stamp, &mut Vec::new())
     }
 }
 
-/// Makes a change that appends at most one item.
+/// Makes a change that appends at most two items.
 fn change_room<R: Rows>(
     shard: &OfflineShard<'_, R>,
     life: LifeId,
@@ -161,7 +163,7 @@ fn change_room<R: Rows>(
     run.rules = Rules::Format6;
     let hold = HoldId { index: shard.at.index.get(), ordinal: 0 };
     change(room, run, Stamp { epoch: shard.at.epoch, time: shard.now, life, hold })?;
-    room.retain(run, 1, shard.now)?;
+    room.retain(run, 2, shard.now)?;
     (shard.write)(shard.rows, &applier.into_writes())
 }
 

@@ -159,7 +159,7 @@ fn millis(time: Duration) -> u64 {
 }
 
 async fn erase((admin, connect): Cluster<'_>, names: &[UserId], revoke_for: Duration) -> Result<u8> {
-    let request = EraseRequest { revoke_for_ms: millis(revoke_for) };
+    let request = EraseRequest { revoke_for_ms: millis(revoke_for), delete_empty_groups: false };
     let (mut begun, mut code) = (Vec::<Erasure>::new(), FINE);
     for name in names {
         let answer = admin.send(connect, Method::POST, &erasure_path(name), &request).await;

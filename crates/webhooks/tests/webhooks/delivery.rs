@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use roomkeeper_room::{Command, Create, Delete, Payload, RoomOptions, SetOptions};
-use roomkeeper_types::{Access, Attributes, ItemKind, OptionsChange};
+use roomkeeper_room::{Command, Create, Delete, Erase, Payload, RoomOptions, SetOptions, read};
+use roomkeeper_types::{Access, Attributes, ItemKind, Mentions, MessageId, Offset, OptionsChange};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, OK, pass, status};
+use crate::fixture::{ALIAS_OF_EVE, Fixture, OK, pass, status};
 
 fn create(room: &str, options: RoomOptions) -> Command {
     let (room, from) = (room.parse().unwrap(), "ann".parse().unwrap());
@@ -218,4 +218,33 @@ async fn former_secret_signs_too_until_the_overlap_ends() {
             signing.iter().map(|secret| secret.sign(&request.id, request.timestamp_s, &request.body));
         assert_eq!(request.signature, Vec::from_iter(expected).join(" "));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_erasure_item_names_an_erased_user() {
+    let node = Fixture::new();
+    let webhook = node.webhook("*").await;
+    let mention = Mentions { all: false, users: vec!["eve".parse().unwrap()] };
+    node.append(
+        "chat",
+        vec![Payload::with(&Attributes::default().mentioning(Some(mention)), Payload::withheld())],
+    );
+    let life = read::room(&node.snapshot(), &"chat".parse().unwrap()).unwrap().unwrap().life;
+    node.apply(Command::Erase(Erase {
+        room: "chat".parse().unwrap(),
+        life,
+        user: "eve".parse().unwrap(),
+        offsets: vec![Offset::FIRST],
+        consumers: Vec::new(),
+        holds: Vec::new(),
+        seed: MessageId::generate(),
+        is_last: true,
+        alias: ALIAS_OF_EVE.parse().ok(),
+        meta: None,
+    }));
+    let _running = node.run(&webhook);
+    pass(2).await;
+    let items = &node.receiver.seen()[0].data["items"];
+    assert_eq!(items[0]["mentions"]["users"], json!([ALIAS_OF_EVE]));
+    assert_eq!((&items[1]["kind"], &items[1]["user"]), (&json!("erasure"), &json!("eve")));
 }

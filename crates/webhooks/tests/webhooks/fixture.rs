@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 const SHARD: ShardId = ShardId(0);
+pub(crate) const ALIAS_OF_EVE: &str = "~erased:0123456789abcdef";
 const SHARDS: ShardCount = ShardCount::new(1).unwrap();
 
 /// Lets this many seconds pass on the paused clock.
@@ -287,6 +288,7 @@ impl Fixture {
             reads: Reads::default(),
             revocations: tokio::sync::watch::channel(Arc::default()).1,
             transport: self.receiver.clone(),
+            erased_user: Arc::new(|alias| (alias.as_str() == ALIAS_OF_EVE).then(|| "eve".parse().unwrap())),
             rooms_max: self.rooms_max,
         };
         let (dispatcher, handle) = Dispatcher::new(

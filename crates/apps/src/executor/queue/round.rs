@@ -20,7 +20,8 @@ use roomkeeper_room::{Command, GrantChange, Outcome, Publish, Ran, Refusal, Rows
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_sandbox::{Accepted, Error as RunError, Outcome as Handling, Refusal as AppRefusal, Run};
 use roomkeeper_types::{
-    Access, AppName, AppVersion, Handled, ItemKind, LifeId, MessageId, Offset, RoomName, Timestamp, Via,
+    Access, AppName, AppVersion, Handled, ItemKind, LifeId, MessageId, Offset, ReservedName, RoomName,
+    Timestamp, Via,
 };
 use tokio::sync::oneshot;
 use tokio::task::unconstrained;
@@ -307,6 +308,12 @@ impl Queue {
         // Asked once for each app: the answer may take until that app has loaded.
         let mut private = BTreeMap::new();
         for (verdict, from) in verdicts.iter_mut().zip(senders) {
+            if let Verdict::Accepted(accepted) = verdict
+                && from.as_ref().is_some_and(|from| *from == ReservedName::Erasure.user())
+            {
+                // The event names the erased user.
+                accepted.events.iter_mut().for_each(|event| event.is_private = true);
+            }
             let app = from.and_then(|from| from.as_str().parse::<RoomName>().ok()?.app());
             let (Verdict::Accepted(accepted), Some(app)) = (verdict, app) else { continue };
             if !private.contains_key(&app) {

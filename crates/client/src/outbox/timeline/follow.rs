@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use roomkeeper_protocol::{CloseCode, Data, ErrorCode, From};
 use roomkeeper_timing::Backoff;
-use roomkeeper_types::{ConsumerId, LifeId, Offset};
+use roomkeeper_types::{ConsumerId, ItemKind, LifeId, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::cache::{self, About, KEPT, delete_copy};
@@ -278,7 +278,11 @@ impl Inner {
     }
 
     async fn take_events(&self, room: &Room, mut subscription: Subscription) -> Error {
-        while let Some(event) = subscription.next().await {
+        loop {
+            if let Err(error) = self.reload_renamed(room).await {
+                return error;
+            }
+            let Some(event) = subscription.next().await else { break };
             match event {
                 Ok(Event::Log(items)) => self.take(items),
                 Ok(Event::Reconnected(ok)) => {
@@ -307,6 +311,11 @@ impl Inner {
         let mut state = self.state.lock();
         if let Some(restored) = &mut state.restored {
             restored.lost.retain(|id| items.iter().all(|item| item.id != *id));
+        }
+        if let Some(erasure) = items.iter().rfind(|item| item.attributes.kind == ItemKind::Erasure)
+            && state.log.last().is_some()
+        {
+            state.renamed_before = Some(erasure.offset);
         }
         state.log.add(items);
         // After a long absence the log has a gap instead of them.

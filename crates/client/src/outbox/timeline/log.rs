@@ -113,6 +113,16 @@ impl Log {
         hidden
     }
 
+    /// The first and last offset of each run of items before `end` that the server still has.
+    pub(super) fn runs_before(&self, end: Offset) -> Vec<(Offset, Offset)> {
+        let offsets: Vec<_> =
+            self.items_from(self.first).map(|item| item.offset).take_while(|at| *at < end).collect();
+        offsets
+            .chunk_by(|before, offset| before.next() == *offset)
+            .map(|run| (run[0], run[run.len() - 1]))
+            .collect()
+    }
+
     /// All items, oldest first.
     pub(super) fn items_mut(&mut self) -> impl Iterator<Item = &mut LogItem> {
         self.items.values_mut()

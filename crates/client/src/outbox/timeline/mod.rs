@@ -274,6 +274,8 @@ struct State {
     is_of_unknown_reader: bool,
     /// The messages are from an earlier release's copy, which may have redactions that it did not apply.
     may_hide_redactions: bool,
+    /// The items before this offset may name a user who has been erased since, and must be read again.
+    renamed_before: Option<Offset>,
     /// The room or the grant is gone. After a restart, the timeline joins the room that has the name then.
     has_ended: bool,
     /// The application has called [`Timeline::rejoin`] since the room last ended. A restart joins a successor without asking.

@@ -1,4 +1,4 @@
-//! Loads older items: on request, and after a join whose newest items have few messages.
+//! Loads older items: on request, after a join whose newest items have few messages, and after an erasure.
 
 use roomkeeper_protocol::From;
 use roomkeeper_types::Offset;
@@ -39,6 +39,39 @@ impl Inner {
             Err(error) => return Err(error),
         }
         drop(state);
+        self.changes.send_replace(());
+        Ok(())
+    }
+
+    /// Reads the items before an erasure again, because the server now shows the user's alias in them.
+    ///
+    /// # Errors
+    /// Only those that require a new connection, which then tries again.
+    pub(super) async fn reload_renamed(&self, room: &Room) -> Result<(), Error> {
+        let runs = {
+            let state = self.state.lock();
+            let Some(end) = state.renamed_before else { return Ok(()) };
+            state.log.runs_before(end)
+        };
+        for (mut from, last) in runs {
+            let items = loop {
+                match read_range(room, from, last).await {
+                    Ok(items) => break items,
+                    Err(Error::Trimmed { first: Some(first) }) if first > from => from = first,
+                    Err(error) if error.is_retryable() => return Err(error),
+                    Err(error) => {
+                        // The user may lack `history`.
+                        tracing::debug!(room = %self.room, %error, "the names before an erasure are not replaced");
+                        break Vec::new();
+                    }
+                }
+            };
+            let mut state = self.state.lock();
+            state.log.add(items);
+            state.remove_redacted();
+        }
+        self.state.lock().renamed_before = None;
+        self.was_redacted.notify_one();
         self.changes.send_replace(());
         Ok(())
     }

@@ -214,6 +214,14 @@ impl FakeCluster {
         id
     }
 
+    /// Gives a sender another name in the stored items, as an erasure does.
+    pub(crate) fn rename(&self, user: &str, alias: &str) {
+        let mut room = self.state.room.lock();
+        for item in room.items.iter_mut().filter(|item| item.from.as_str() == user) {
+            item.from = alias.parse().unwrap();
+        }
+    }
+
     /// The ids stored, in order.
     pub(crate) fn stored(&self) -> Vec<MessageId> {
         self.state.room.lock().items.iter().map(|item| item.id).collect()

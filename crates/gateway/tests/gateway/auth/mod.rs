@@ -14,6 +14,7 @@ mod lists;
 mod manage;
 mod matrix;
 mod members;
+mod membership;
 mod narrower;
 mod plain_http;
 mod providers;

@@ -171,7 +171,12 @@ impl OpenRoom {
         effects: &mut Vec<Effect>,
     ) -> Result<(), RowsError> {
         let (former, at) = (run.grant(self.life, user)?, self.row.next);
+        let is_own = by.sender == (user, Via::Client);
         match former {
+            // A user who has left already must stay out too.
+            None if actions.is_empty() && !is_own => {
+                return self.set_actions_on_return(run, user, Actions::NONE, stamp.time);
+            }
             None if actions.is_empty() => return Ok(()),
             None if *since == Some(Since::Now) => {
                 let origin = (run.rules >= Rules::Format5).then_some(Origin { life: self.life, offset: at });
@@ -200,6 +205,11 @@ impl OpenRoom {
             run.announce((&self.row.name, self.life), (user, !actions.is_empty()), at, stamp.time);
         }
         self.record_grant(run, user, had, stamp.time)?;
+        if actions.is_empty() {
+            // Leaving and returning undoes no moderator's change, and regains no power.
+            let is_kept = |action: &Action| is_own && !matches!(action, Action::Manage | Action::Delete);
+            self.set_actions_on_return(run, user, had.iter().filter(is_kept).collect(), stamp.time)?;
+        }
         if [Action::Subscribe, Action::Presence].into_iter().any(|it| had.has(it) != actions.has(it)) {
             effects.push(Effect::AccessChanged { room: self.row.name.clone(), life: self.life });
         }
@@ -262,7 +272,7 @@ impl<R: Rows> Run<'_, R> {
         self.get(&key)?.map(|value| GrantRow::decode(&key, &value)).transpose()
     }
 
-    fn slot(&mut self, life: LifeId, number: u32) -> Result<Option<SlotRow>, RowsError> {
+    pub(super) fn slot(&mut self, life: LifeId, number: u32) -> Result<Option<SlotRow>, RowsError> {
         let key = keys::slot(life, number);
         self.get(&key)?.map(|value| SlotRow::decode(&key, &value)).transpose()
     }

@@ -3,6 +3,7 @@
 pub(crate) mod blocks;
 mod creator;
 pub(crate) mod grants;
+mod membership;
 pub(crate) mod pairs;
 mod private_names;
 pub(crate) mod rights;

@@ -1,7 +1,7 @@
 //! Removes content by retention, erasure and deletion, finishes long removals in steps, and remembers what was removed.
 
 pub(crate) mod deletions;
-mod erase;
+pub(crate) mod erase;
 pub mod hidden_parts;
 pub mod orphans;
 pub(crate) mod retention;

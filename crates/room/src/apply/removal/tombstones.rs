@@ -5,6 +5,7 @@
 //! ```text
 //! version u8 = 1 │ expires u64 │ actions u8 │ since u64       a redaction has no actions
 //! version u8 = 2 │ as 1 │ origin: life │ offset u64           from format 5 on
+//! version u8 = 3 │ as 1 │ actions on return u8                from format 8 on, if they are not a member's
 //! ```
 
 use bytes::BufMut;
@@ -17,7 +18,7 @@ use crate::entry::command::Rules;
 pub use crate::entry::due::TombstoneId;
 use crate::entry::due::{Due, DueKind};
 use crate::entry::wire::WriteExt;
-use crate::row::{self, V2, put_start, read_start, version_for};
+use crate::row::{self, V1, V3, put_start, read_start, version_for};
 use crate::tables::keys;
 use crate::{Rows, RowsError};
 
@@ -60,6 +61,9 @@ pub struct Tombstone {
     pub actions: Actions,
     /// Its latest start.
     pub since: GrantStart,
+    /// What a user without a grant gets by [returning](crate::MembershipChange::Return): nothing after a removal. Earlier formats did
+    /// not tell a removal from leaving, and let everybody return as a member.
+    pub on_return: Actions,
 }
 
 impl Tombstone {
@@ -73,8 +77,11 @@ impl Tombstone {
     }
 
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
-        row::read(key, value, V2, |version, row| {
-            Ok(Self { expires: row.time()?, actions: row.actions()?, since: read_start(row, version)? })
+        row::read(key, value, V3, |version, row| {
+            let (expires, actions) = (row.time()?, row.actions()?);
+            let since = read_start(row, if version == V3 { V1 } else { version })?;
+            let on_return = if version == V3 { row.actions()? } else { Actions::MEMBER };
+            Ok(Self { expires, actions, since, on_return })
         })
     }
 }
@@ -131,8 +138,49 @@ impl OpenRoom {
         run: &mut Run<'_, R>,
         user: &UserId,
     ) -> Result<bool, RowsError> {
+        Ok(self.grant_tombstone(run, user)?.1.is_some())
+    }
+
+    /// See [`Tombstone::on_return`].
+    pub(crate) fn actions_on_return<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+    ) -> Result<Actions, RowsError> {
+        Ok(self.grant_tombstone(run, user)?.1.map_or(Actions::MEMBER, |tombstone| tombstone.on_return))
+    }
+
+    /// Changes [`Tombstone::on_return`] of a former member.
+    pub(crate) fn set_actions_on_return<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        on_return: Actions,
+        now: Timestamp,
+    ) -> Result<(), RowsError> {
+        // A restore applies erasures by earlier rules, and they too must reset it.
+        if run.rules < Rules::Format8 && on_return != Actions::MEMBER {
+            return Ok(());
+        }
+        if let (id, Some(tombstone)) = self.grant_tombstone(run, user)?
+            && tombstone.on_return != on_return
+        {
+            let expires = after(now, TOMBSTONE_MS);
+            let revoked =
+                Tombstone { expires, actions: Actions::NONE, since: GrantStart::Beginning, on_return };
+            run.put_tombstone(id, revoked, self.life);
+        }
+        Ok(())
+    }
+
+    fn grant_tombstone<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+    ) -> Result<(TombstoneId, Option<Tombstone>), RowsError> {
         let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
-        Ok(run.get(&keys::tombstone(id))?.is_some())
+        let key = keys::tombstone(id);
+        Ok((id, run.get(&key)?.map(|value| Tombstone::decode(&key, &value)).transpose()?))
     }
 
     /// Records the actions that an import has given back, so that the next import does not revoke them again.
@@ -142,10 +190,9 @@ impl OpenRoom {
         user: &UserId,
         now: Timestamp,
     ) -> Result<(), RowsError> {
-        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
-        let key = keys::tombstone(id);
-        let Some(value) = run.get(&key)? else { return Ok(()) };
-        let recorded = Tombstone::decode(&key, &value)?.actions;
+        let (id, Some(Tombstone { actions: recorded, .. })) = self.grant_tombstone(run, user)? else {
+            return Ok(());
+        };
         if let Some(grant) = run.grant(self.life, user)?
             && grant.actions.iter().any(|action| !recorded.has(action))
         {
@@ -162,17 +209,23 @@ impl OpenRoom {
         since: GrantStart,
         now: Timestamp,
     ) {
-        run.put_tombstone(id, Tombstone { expires: after(now, TOMBSTONE_MS), actions, since }, self.life);
+        let expires = after(now, TOMBSTONE_MS);
+        run.put_tombstone(id, Tombstone { expires, actions, since, on_return: Actions::MEMBER }, self.life);
     }
 }
 
 impl<R: Rows> Run<'_, R> {
     pub(crate) fn put_tombstone(&mut self, id: TombstoneId, tombstone: Tombstone, life: LifeId) {
-        let Tombstone { expires, actions, since } = tombstone;
-        let mut value = vec![version_for(since)];
+        let Tombstone { expires, actions, since, on_return } = tombstone;
+        // A revoked grant has no start, and so no origin.
+        let version = if on_return == Actions::MEMBER { version_for(since) } else { V3 };
+        let mut value = vec![version];
         value.put_time(expires);
         value.put_u8(actions.bits());
         put_start(&mut value, since);
+        if version == V3 {
+            value.put_u8(on_return.bits());
+        }
         self.put(keys::tombstone(id), value.into());
         self.put_due(Due { time: expires, life, what: DueKind::Tombstone(id) });
     }

@@ -86,6 +86,16 @@ impl OpenRoom {
         Ok(run.get(&keys::author(self.life, None))?.is_some())
     }
 
+    /// Whether the user wrote trimmed items, or the room cannot tell.
+    pub(crate) fn may_have_trimmed<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+    ) -> Result<bool, RowsError> {
+        Ok(self.row.first > Offset::FIRST
+            && (run.get(&keys::author(self.life, Some(user)))?.is_some() || !self.has_all_authors(run)?))
+    }
+
     pub(crate) fn add_author<R: Rows>(
         &self,
         run: &mut Run<'_, R>,

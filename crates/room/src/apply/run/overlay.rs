@@ -216,6 +216,34 @@ impl<'r, R: Rows> Overlay<'r, R> {
         Ok(())
     }
 
+    /// Gives the room there another creator, if it has this one. Its place in the quota moves along.
+    pub(crate) fn rename_creator(
+        &mut self,
+        slot: Slot,
+        user: &UserId,
+        alias: &UserId,
+    ) -> Result<(), RowsError> {
+        let room = self.rooms[slot.0].as_mut().filter(|room| room.row.creator.as_ref() == Some(user));
+        let Some(room) = room else { return Ok(()) };
+        room.row.creator = Some(alias.clone());
+        room.changed = true;
+        if room.is_in_trash() {
+            return Ok(());
+        }
+        self.uncount_room(user)?;
+        self.created_by(alias)?;
+        count_rooms(&mut self.run, &mut self.created, alias, |count| count + 1);
+        Ok(())
+    }
+
+    fn uncount_room(&mut self, creator: &UserId) -> Result<(), RowsError> {
+        if self.created_by(creator)? == 0 {
+            return Err(RowsError::missing(&keys::rooms(creator)));
+        }
+        count_rooms(&mut self.run, &mut self.created, creator, |count| count - 1);
+        Ok(())
+    }
+
     /// Removes the room there and everything under its life. What is due in it finds it gone.
     pub(crate) fn delete(
         &mut self,
@@ -262,10 +290,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
     /// Frees a room's name, and its place in its creator's quota.
     fn release_name(&mut self, name: &RoomName, row: &RoomRow) -> Result<(), RowsError> {
         if let Some(creator) = &row.creator {
-            if self.created_by(creator)? == 0 {
-                return Err(RowsError::missing(&keys::rooms(creator)));
-            }
-            count_rooms(&mut self.run, &mut self.created, creator, |count| count - 1);
+            self.uncount_room(creator)?;
         }
         self.run.writes.delete(keys::name(name));
         self.run.release_name(row)

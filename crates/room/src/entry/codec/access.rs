@@ -4,9 +4,10 @@
 //! grant     life? │ from │ flags: 1 exempt, 2 starts read │ id (16) │ change
 //! change    user │ actions u8 │ since: 0 none, 1 beginning, 2 now
 //! erase     life │ user │ offsets: u64 … │ consumers … │ hold ids … │ seed (16) │ last flag
+//!           from format 8 on, unless both are missing: │ alias? │ meta?
 //! ```
 
-use bytes::BufMut;
+use bytes::{BufMut, Bytes};
 use roomkeeper_types::{LifeId, Since};
 
 use crate::entry::command::{Erase, Grant, GrantChange};
@@ -71,10 +72,19 @@ impl Grant {
 }
 
 impl Erase {
+    /// Whether it has an alias or a `meta`.
+    #[must_use]
+    pub fn needs_format_8(&self) -> bool {
+        self.alias.is_some() || self.meta.is_some()
+    }
+
     pub(crate) fn encoded_len(&self) -> usize {
         let consumers: usize = self.consumers.iter().map(|name| 1 + name.as_str().len()).sum();
         let lists = 3 * 4 + 8 * self.offsets.len() + consumers + 12 * self.holds.len();
-        LifeId::LEN + 1 + self.user.as_str().len() + lists + 16 + 1
+        let alias = 1 + self.alias.as_ref().map_or(0, |alias| 1 + alias.as_str().len());
+        let meta = 1 + self.meta.as_ref().map_or(0, |meta| 8 + meta.len());
+        let rest = if self.needs_format_8() { alias + meta } else { 0 };
+        LifeId::LEN + 1 + self.user.as_str().len() + lists + 16 + 1 + rest
     }
 
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
@@ -85,6 +95,10 @@ impl Erase {
         out.put_list(&self.holds, |out, hold| out.put_hold_id(*hold));
         out.put_slice(&self.seed.0);
         out.put_flag(self.is_last);
+        if self.needs_format_8() {
+            out.put_option(self.alias.as_ref(), |out, alias| out.put_name(alias.as_str()));
+            out.put_option(self.meta.as_ref(), |out, meta| out.put_long_bytes(meta));
+        }
     }
 
     pub(crate) fn read(entry: &mut Reader<'_>) -> Result<Self, Reason> {
@@ -97,6 +111,16 @@ impl Erase {
             holds: entry.list(12, Reader::hold_id)?,
             seed: entry.message_id()?,
             is_last: entry.flag()?,
+            alias: None,
+            meta: None,
         })
+    }
+
+    /// `meta` is a slice of `whole`, the bytes that `entry` reads.
+    pub(crate) fn read_with_alias(entry: &mut Reader<'_>, whole: &Bytes) -> Result<Self, Reason> {
+        let step = Self::read(entry)?;
+        let step =
+            Self { alias: entry.option(Reader::user)?, meta: entry.option(|it| it.text(whole))?, ..step };
+        if step.needs_format_8() { Ok(step) } else { Err("non-canonical encoding of an erasure") }
     }
 }

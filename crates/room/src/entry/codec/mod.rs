@@ -39,6 +39,8 @@
 //!           36 │ as 34 │ keep_ms u64                                                         trash
 //!           37 │ see `tables/read_only_fence.rs`                                             fence the read-only mode
 //!           38 │ see `blocks.rs`                                                             copy block lists
+//!           42 │ as 21 │ see `access.rs`                                                     erase, with an alias
+//!           43 │ room │ see `membership.rs`                                                  leave, return or disband
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -62,6 +64,7 @@ mod blocks;
 pub(crate) mod conversation;
 mod due;
 pub(crate) mod file;
+mod membership;
 mod read;
 mod write;
 
@@ -92,6 +95,8 @@ const IMPORT: u8 = 18;
 const PUBLISH_WITH_GRANTS: u8 = 19;
 const GRANT: u8 = 20;
 const ERASE: u8 = 21;
+const ERASE_WITH_ALIAS: u8 = 42;
+const MEMBERSHIP: u8 = 43;
 const PUBLISH_REFUSED: u8 = 22;
 const INDEX: u8 = 23;
 const TRIM: u8 = 24;

@@ -11,6 +11,7 @@ use super::{
     PUBLISH_WITH_GRANTS, REFUSE, REFUSED_LEN, RESTRICT, ROLLBACK, SET_OPTIONS, SWEEP, TRASH, TRIM, UPLOAD,
     has_grants, is_of_app, is_plain, unusual,
 };
+use super::{ERASE_WITH_ALIAS, MEMBERSHIP};
 use crate::entry::command::{Command, CursorId, GrantChange, Trash};
 use crate::entry::read_only_fence::ReadOnlyFence;
 use crate::entry::wire::{WriteExt, messages_len, option_len, options_len};
@@ -35,6 +36,7 @@ impl Command {
             Self::Import(import) => 1 + 8 + import.step.len(),
             Self::Grant(grant) => grant.encoded_len(),
             Self::Erase(erase) => erase.encoded_len(),
+            Self::Membership(membership) => membership.encoded_len(),
             Self::CreateConversation(create) => create.encoded_len(),
             Self::Describe(describe) => describe.encoded_len(),
             Self::Notify(notify) => notify.encoded_len(),
@@ -141,6 +143,7 @@ impl Command {
             }
             Self::Grant(grant) => grant.put(out),
             Self::Erase(erase) => erase.put(out),
+            Self::Membership(membership) => membership.put(out),
             Self::CreateConversation(create) => create.put(out),
             Self::Describe(describe) => describe.put(out),
             Self::Notify(notify) => notify.put(out),
@@ -198,6 +201,8 @@ impl Command {
             Self::Trim(_) => TRIM,
             Self::Import(_) => IMPORT,
             Self::Grant(_) => GRANT,
+            Self::Membership(_) => MEMBERSHIP,
+            Self::Erase(erase) if erase.needs_format_8() => ERASE_WITH_ALIAS,
             Self::Erase(_) => ERASE,
             Self::Publish(publish) if publish.is_refusal() => PUBLISH_REFUSED,
             Self::Publish(publish) if has_grants(publish) => PUBLISH_WITH_GRANTS,
@@ -226,7 +231,7 @@ impl Command {
     }
 }
 
-fn webhooks_len(webhooks: &[ConsumerId]) -> usize {
+pub(super) fn webhooks_len(webhooks: &[ConsumerId]) -> usize {
     4 + webhooks.iter().map(|name| 1 + name.as_str().len()).sum::<usize>()
 }
 

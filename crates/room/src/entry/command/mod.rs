@@ -3,6 +3,7 @@
 pub(crate) mod blocks;
 pub(crate) mod conversation;
 pub(crate) mod file;
+pub(crate) mod membership;
 
 use bytes::Bytes;
 use roomkeeper_types::{
@@ -18,6 +19,7 @@ use crate::entry::read_only_fence::ReadOnlyFence;
 use blocks::Blocks;
 use conversation::{CreateConversation, Describe, Notify, Restrict};
 use file::Upload;
+use membership::Membership;
 
 /// The payload of one shard log entry: everything that had queued at the owner, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,6 +77,8 @@ pub enum Command {
     Import(Import),
     /// Set or revoke a user's grant.
     Grant(Grant),
+    /// Let a user leave or return. Needs format 8.
+    Membership(Membership),
     /// Carry out a step of erasing a user from a room.
     Erase(Erase),
     /// Append messages, edits or redactions, all or none.
@@ -117,6 +121,7 @@ impl Command {
             Self::Confirm(hold) | Self::Rollback(hold) => Some(&hold.from),
             Self::Create(create) => Some(&create.from),
             Self::Grant(grant) => Some(&grant.from),
+            Self::Membership(membership) => membership.sender(),
             Self::CreateConversation(create) => Some(&create.from),
             Self::Describe(describe) => Some(&describe.from),
             Self::Notify(notify) => Some(&notify.from),
@@ -151,6 +156,7 @@ impl Command {
             Self::Trim(trim) => Some(&trim.room),
             Self::Import(import) => Some(&import.room),
             Self::Grant(grant) => Some(&grant.room),
+            Self::Membership(membership) => Some(&membership.room),
             Self::Erase(erase) => Some(&erase.room),
             Self::Publish(publish) => Some(&publish.room),
             Self::Hold(hold) => Some(&hold.room),
@@ -317,7 +323,7 @@ pub struct Erase {
     pub life: LifeId,
     /// The user.
     pub user: UserId,
-    /// Messages and edits to redact, if they are the user's.
+    /// Items to redact if they are the user's, and to rename if they name the user.
     pub offsets: Vec<Offset>,
     /// The user's cursors to remove.
     pub consumers: Vec<ConsumerId>,
@@ -327,6 +333,10 @@ pub struct Erase {
     pub seed: MessageId,
     /// Whether to append the item that tells readers to drop the user's content.
     pub is_last: bool,
+    /// What replaces the user's name in the items, and as the room's creator. With it, a last manager gets a successor. Needs format 8.
+    pub alias: Option<UserId>,
+    /// The room's new `meta`. Needs format 8.
+    pub meta: Option<Bytes>,
 }
 
 /// Append messages with neighbouring offsets, all or none.

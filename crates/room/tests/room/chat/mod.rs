@@ -8,6 +8,7 @@ mod grants;
 mod hashes;
 mod hidden_parts;
 mod lives;
+mod membership;
 mod mentions;
 mod pages;
 mod random;
@@ -291,7 +292,18 @@ fn revoke(from: &str, number: u32, of: &str) -> Command {
 /// One step that covers the first hundred offsets.
 fn erase(life: LifeId, name: &str, number: u32) -> Erase {
     let (offsets, consumers, holds) = ((0..100).map(Offset).collect(), Vec::new(), Vec::new());
-    Erase { room: room(), life, user: user(name), offsets, consumers, holds, seed: id(number), is_last: true }
+    Erase {
+        room: room(),
+        life,
+        user: user(name),
+        offsets,
+        consumers,
+        holds,
+        seed: id(number),
+        is_last: true,
+        alias: None,
+        meta: None,
+    }
 }
 
 fn kind(item: &Item) -> ItemKind {

@@ -428,3 +428,49 @@ fn trash_keeps_its_bytes() {
     assert_eq!(hex(&marked.encode()), format!("0800000000000000020000000000000003{}", hex(&row.encode())));
     assert_eq!(RoomRow::decode(b"", &marked.encode()).unwrap(), marked);
 }
+
+#[test]
+fn membership_and_erasure_with_an_alias_keep_their_bytes() {
+    use roomkeeper_room::{Erase, Membership, MembershipChange};
+
+    let (room, user, seed) = (|| "r".parse().unwrap(), || "a".parse().unwrap(), MessageId([7; 16]));
+    let membership = |change| Command::Membership(Membership { room: room(), user: user(), seed, change });
+    let erase = Erase {
+        room: room(),
+        life: LifeId::NONE,
+        user: user(),
+        offsets: Vec::new(),
+        consumers: Vec::new(),
+        holds: Vec::new(),
+        seed,
+        is_last: true,
+        alias: "b".parse().ok(),
+        meta: Some("{}".into()),
+    };
+    let disband = MembershipChange::Disband { webhooks: vec!["w".parse().unwrap()], keep_ms: Some(9) };
+    let (life, seed) = (hex(&LifeId::NONE.to_bytes()), hex(&seed.0));
+    let cases = [
+        (membership(MembershipChange::Leave), format!("2b 0172 0161 {seed} 01")),
+        (
+            membership(MembershipChange::Return { life: LifeId::NONE, by: user() }),
+            format!("2b 0172 0161 {seed} 02 {life} 0161"),
+        ),
+        (membership(disband), format!("2b 0172 0161 {seed} 03 000000010177 010000000000000009")),
+        (
+            Command::Erase(erase),
+            format!("2a 0172 {life} 0161 {} {seed} 01 010162 0100000000000000027b7d", "00".repeat(12)),
+        ),
+    ];
+    for (command, expected) in cases {
+        let expected = expected.replace(' ', "");
+        assert_eq!(command.encoded_len() * 2, expected.len());
+        let batch = Batch {
+            time: Timestamp(1),
+            quotas: Quotas::NONE,
+            rules: Rules::Format8,
+            commands: vec![command],
+        };
+        assert!(hex(&batch.encode()).ends_with(&expected), "{}", hex(&batch.encode()));
+        assert_eq!(Batch::decode(batch.encode()), Ok(batch));
+    }
+}

@@ -428,6 +428,8 @@ impl Cluster {
             holds: Vec::new(),
             seed: MessageId::generate(),
             is_last: true,
+            alias: None,
+            meta: None,
         };
         let mut outcome = self.apply(shard, Command::Erase(erase));
         while let Outcome::PartlyErased { rest, .. } = outcome {
