@@ -9,7 +9,7 @@ use super::apps::refusal;
 use super::i25_credit::against_limit;
 use super::{
     chat_subscriptions, i33_revocation, i34_redaction, i35_webhooks, i36_calls, i37_pages, i38_summaries,
-    i39_readers_catch_up,
+    i39_readers_catch_up, i41_blocks, i42_blocks_converge, i43_managers,
 };
 use crate::history::event::Change;
 use crate::history::features::Word;
@@ -108,6 +108,19 @@ pub const STREAMS_COMPLETED: &str = "streams_completed";
 /// Streamed answers that a fault cut off.
 pub const STREAMS_INTERRUPTED: &str = "streams_interrupted";
 
+/// Blocks that were under way during a fault.
+pub const BLOCKS_DURING_FAULTS: &str = "blocks_during_faults";
+/// Publishes in pairs that followed a block's ack without `pending`.
+pub const PUBLISHES_WHILE_BLOCKED: &str = "publishes_while_blocked";
+/// Users whose list had their partner after the load, and was compared with every shard.
+pub const SETTLED_BLOCKS: &str = "settled_blocks";
+/// Users whose list no longer had their partner then.
+pub const SETTLED_UNBLOCKS: &str = "settled_unblocks";
+/// Groups whose first manager has left.
+pub const HAND_OVERS_BY_LEAVING: &str = "hand_overs_by_leaving";
+/// Groups whose first manager was removed by an erasure.
+pub const HAND_OVERS_BY_ERASURE: &str = "hand_overs_by_erasure";
+
 /// For each transport: items that its subscribers received.
 pub const ITEMS: &str = "items";
 /// For each transport: subscriptions that ended with their user's revocation.
@@ -195,6 +208,9 @@ pub fn counts(history: &History) -> BTreeMap<String, u64> {
     i37_pages::count(history, &mut add);
     i38_summaries::count(history, &mut add);
     i39_readers_catch_up::count(history, &mut add);
+    i41_blocks::count(history, &mut add);
+    i42_blocks_converge::count(history, &mut add);
+    i43_managers::count(history, &mut add);
     chat_subscriptions::count(history, &mut add);
     add(ELECTIONS, elections(history).len());
     for fault in history.faults.iter().filter(|fault| fault.begin.nemesis == THROTTLE) {

@@ -48,6 +48,9 @@ mod i37_pages;
 mod i38_summaries;
 mod i39_readers_catch_up;
 mod i40_rows_intact;
+mod i41_blocks;
+mod i42_blocks_converge;
+mod i43_managers;
 mod lost;
 mod verdict;
 
@@ -132,6 +135,9 @@ pub const INVARIANTS: &[Invariant] = &[
     safety("I38", "summaries match the log", i38_summaries::check),
     liveness("I39", "readers catch up", i39_readers_catch_up::check),
     safety("I40", "rows stay intact", i40_rows_intact::check),
+    safety("I41", "a block holds from its ack", i41_blocks::check),
+    liveness("I42", "blocks reach every shard", i42_blocks_converge::check),
+    safety("I43", "a group keeps a manager", i43_managers::check),
 ];
 
 /// Judges a history by all invariants, and whether it could have shown that they are broken.

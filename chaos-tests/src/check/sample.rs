@@ -3,6 +3,7 @@
 pub(crate) mod apps;
 pub(crate) mod chat;
 mod features;
+pub(crate) mod people;
 pub(crate) mod readers;
 
 use std::time::Duration;

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use roomkeeper_types::{ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, ShardId, Via};
+use roomkeeper_types::{ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, ShardId, UserId, Via};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -16,6 +16,7 @@ use super::features::{
     CommitInvoke, Company, Following, GuestAsked, GuestEnd, GuestIn, GuestTold, HoldInvoke, HoldOk,
     MemberJoin, SettleInvoke,
 };
+use super::people::{BlockEvent, GroupEvent};
 
 /// Version of the format, in [`RunInfo::format`].
 pub const FORMAT: u32 = 1;
@@ -349,6 +350,22 @@ pub enum Event {
         room: RoomName,
         /// What happened.
         what: ChatEvent,
+    },
+    /// Something happened between a user and the partner whom they block.
+    #[serde(rename = "block")]
+    Block {
+        /// Who blocks.
+        user: UserId,
+        /// What happened.
+        what: BlockEvent,
+    },
+    /// Something happened in a group whose members depart.
+    #[serde(rename = "group")]
+    Group {
+        /// The room.
+        room: RoomName,
+        /// What happened.
+        what: GroupEvent,
     },
 
     /// Something is about to be done to the cluster.

@@ -195,6 +195,8 @@ impl Loader {
             Event::FinalTold { room: name, told } => room(history, &name).told.extend(told),
             Event::Viewed { room: name, left } => room(history, &name).viewed.push((t, left)),
             Event::Chat { room, what } => history.chat.entry(room).or_default().push((t, what)),
+            Event::Block { user, what } => history.blocks.entry(user).or_default().push((t, what)),
+            Event::Group { room, what } => history.groups.entry(room).or_default().push((t, what)),
             Event::Deployed { version } => history.deployed = history.deployed.max(Some(version)),
             Event::FinalRoom { room: name, shard, first, next, replicas } => {
                 let log: &mut Log = room(history, &name).log.get_or_insert_default();

@@ -9,6 +9,7 @@ pub mod event;
 pub mod features;
 mod load;
 pub mod node_log;
+pub mod people;
 pub mod readers;
 mod recorder;
 pub mod view;

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use roomkeeper_types::{ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, ShardId, Via};
+use roomkeeper_types::{ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, ShardId, UserId, Via};
 use serde_json::Value;
 
 use super::chat::ChatEvent;
 use super::event::{At, Change, Content, FaultBegin, Id, NodeIndex, Phase, Place, RunInfo, Seen, SendInvoke};
 use super::features::{Commit, Company, Following, Guest, Hold, Member, Picture};
+use super::people::{BlockEvent, GroupEvent};
 
 /// Everything of one run.
 #[derive(Debug, Clone, Default)]
@@ -23,6 +24,10 @@ pub struct History {
     pub rooms: BTreeMap<RoomName, Room>,
     /// What happened in each room of the chat load, in order.
     pub chat: BTreeMap<RoomName, Vec<(At, ChatEvent)>>,
+    /// What happened to each user who blocks, in order.
+    pub blocks: BTreeMap<UserId, Vec<(At, BlockEvent)>>,
+    /// What happened in each group whose members depart, in order.
+    pub groups: BTreeMap<RoomName, Vec<(At, GroupEvent)>>,
     /// What was done to the cluster, in order.
     pub faults: Vec<Fault>,
     /// Beginnings and ends of ownership, in order.

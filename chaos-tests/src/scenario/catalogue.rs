@@ -253,7 +253,7 @@ pub const SUITE: &[Scenario] = &[
     },
     Scenario {
         name: "chat",
-        about: "grants, redactions, a webhook and calls under kills, partitions (as root) and a rebuild from a snapshot",
+        about: "grants, blocks, leaves, redactions, a webhook and calls under kills, partitions (as root) and a rebuild from a snapshot",
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,

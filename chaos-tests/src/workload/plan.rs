@@ -193,6 +193,12 @@ impl Plan {
             (counts::CALLS_RETRIED, 5),
             (counts::STREAMS_COMPLETED, 10),
             (counts::STREAMS_INTERRUPTED, 1),
+            (counts::BLOCKS_DURING_FAULTS, 2),
+            (counts::PUBLISHES_WHILE_BLOCKED, 50),
+            (counts::SETTLED_BLOCKS, 5),
+            (counts::SETTLED_UNBLOCKS, 5),
+            (counts::HAND_OVERS_BY_LEAVING, 5),
+            (counts::HAND_OVERS_BY_ERASURE, 1),
         ];
         let gates = |wanted: bool, gates: &[(&str, u64)]| -> Vec<Gate> {
             let gates = gates.iter().filter(|_| wanted);

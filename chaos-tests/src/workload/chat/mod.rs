@@ -1,9 +1,10 @@
 //! The chat load: granted rooms whose members come and go, edits, redactions, and a webhook for all of it.
-//! A [`ChatFocus`] adds an app that calls a service, or readers on every transport.
+//! A [`ChatFocus`] adds an app that calls a service and users who block and leave, or readers on every transport.
 
 mod calls;
 mod files;
 mod http;
+mod people;
 mod readers;
 mod receiver;
 mod service;
@@ -22,6 +23,7 @@ use tokio::task::JoinSet;
 pub(crate) use self::calls::begin_burst;
 pub use self::files::Files;
 use self::http::Server;
+use self::people::People;
 use self::readers::Readers;
 use self::receiver::Receiver;
 use self::users::User;
@@ -42,7 +44,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// What a chat load has besides its members, edits and redactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChatFocus {
-    /// Outages of the webhook's receiver, quiet rooms with a backlog, and an app that calls a service.
+    /// Outages of the webhook's receiver, quiet rooms with a backlog, an app that calls a service, blocks, leaves and erasures.
     Backends,
     /// Subscribers on every transport, readers of pages, and watchers of summaries.
     Readers,
@@ -51,7 +53,7 @@ pub enum ChatFocus {
 /// What runs for a [`ChatFocus`].
 #[derive(Debug)]
 enum Extras {
-    Backends { service: Server },
+    Backends { service: Server, people: People },
     Readers(Readers),
 }
 
@@ -104,7 +106,7 @@ impl Chat {
                 }
                 let author = user(recorder, &urls, AUTHOR, &rooms[0])?;
                 tasks.spawn(until(&stop, author.fill_quiet_rooms(receiver.backlog())));
-                Extras::Backends { service }
+                Extras::Backends { service, people: People::start(cluster, recorder, plan, &stop)? }
             }
             ChatFocus::Readers => {
                 receiver.backlog().accept_all();
@@ -141,11 +143,12 @@ impl Chat {
 impl Extras {
     async fn finish(self, recorder: &Recorder, urls: &[String], rooms: &[RoomName]) -> Result<()> {
         match self {
-            Self::Backends { service } => {
+            Self::Backends { service, people } => {
                 for room in rooms {
                     let asker = calls::asker(recorder, urls, room)?;
                     asker.settle_calls().await.with_context(|| format!("cannot read {}", asker.room))?;
                 }
+                people.finish().await.context("a round of blocks or departures failed")?;
                 service.finish().context("the service failed")
             }
             Self::Readers(readers) => readers.finish().await,
