@@ -4,6 +4,7 @@ import type { Badges, Seen } from "@roomkeeper/client";
 import type { Commands, Page, Summary } from "../../clients/typescript/src/wire/protocol.js";
 import { assertSame, assertSubset } from "./assertions.js";
 import type { Model } from "./model.js";
+import { blockedBy, endedRegistrations, hasBlocked, registrationsBefore } from "./rules/people.js";
 import { badgeOf, newsOf, totalOf, unreadReplies } from "./rules/unread.js";
 import { USERS, type User } from "./state.js";
 import { checkSummary, SUMMARY } from "./summaries.js";
@@ -27,10 +28,17 @@ async function checkUser(model: Model, system: System, user: User): Promise<void
   assertSame(room.meta?.title, isMember ? model.room!.title : undefined, `a room has the wrong description: ${user} reads`);
   await checkSummary(model, system, user, "operator");
   await checkBadges(model, system, user);
+  await checkAccount(model, system, user);
   if (!isMember) return;
   await checkTotals(model, system, user);
   await checkUnreadReplies(model, system, user);
   await checkSeen(model, system, user);
+}
+
+async function checkAccount(model: Model, system: System, user: User): Promise<void> {
+  const { blocked, locked_out, valid_from } = await system.people.account(user);
+  const found = [blocked, locked_out, registrationsBefore(model, user, valid_from)];
+  assertSame(found, [blockedBy(model, user), false, endedRegistrations(model, user)], `an account is wrong: that of ${user} has`);
 }
 
 async function checkBadges(model: Model, system: System, user: User): Promise<void> {
@@ -61,7 +69,7 @@ async function checkUnreadReplies(model: Model, system: System, user: User): Pro
 async function checkSeen(model: Model, system: System, user: User): Promise<void> {
   // A cursor at 0 and a missing one say the same.
   const moved = (seen: Seen = {}) => Object.fromEntries(Object.entries(seen).filter(([, offset]) => offset > 0));
-  const members = model.room!.hasReceipts ? [...model.room!.grants.keys()] : [];
+  const members = model.room!.hasReceipts ? [...model.room!.grants.keys()].filter((member) => !hasBlocked(model, user, member)) : [];
   const expected = moved(Object.fromEntries(members.map((member) => [member, model.cursor(member, "room")])));
   const args = encodeURIComponent(JSON.stringify({ seen: true }));
   const { body } = await system.send<{ value: Summary }>(readerToken(user), "GET", `${SUMMARY}?args=${args}`);

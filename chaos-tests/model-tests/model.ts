@@ -1,5 +1,6 @@
 /** Who may read what, and which text may still exist. The model has one room name, and knows no lives or ids. */
 import type { Body, Mark } from "./attachments.js";
+import { successorIn } from "./rules/people.js";
 import {
   type Access,
   type Actor,
@@ -7,12 +8,14 @@ import {
   BEGINNING,
   type Cluster,
   type Content,
+  type Departure,
   type Device,
   type Entry,
   type GrantChange,
   type GrantOptions,
   type Marks,
   type Place,
+  type Registration,
   type Removal,
   type Room,
   type Setting,
@@ -22,16 +25,37 @@ import {
 } from "./state.js";
 import type { Text } from "./text.js";
 
+const FIRST_REGISTRATION: Registration = { time: 0, wallMs: 0 };
+
 export function texts(entries: Entry[]): Text[] {
   return entries.map((entry) => entry.text);
 }
 
 function newCluster(founded: number): Cluster {
-  return { founded, removals: [], revocations: [], formerCreator: undefined, hasCheck: false, keepsDeleted: false, trash: [] };
+  return {
+    founded,
+    removals: [],
+    revocations: [],
+    formerCreator: undefined,
+    blocks: new Map(),
+    signOuts: new Map(),
+    hasCheck: false,
+    keepsDeleted: false,
+    trash: [],
+  };
 }
 
 function newDevice(): Device {
   return { isOnline: true, isExempt: false, opened: undefined, status: "detached", knowsOpenRoom: false, outbox: [], refused: [] };
+}
+
+/** The last manager hands over. Returns the successor, if there is one. */
+function removeGrant(room: Room, user: User): User | undefined {
+  const wasManager = room.grants.get(user)?.isManager;
+  room.grants.delete(user);
+  const successor = wasManager ? successorIn(room) : undefined;
+  if (successor) room.grants.get(successor)!.isManager = true;
+  return successor;
 }
 
 export class Model {
@@ -50,6 +74,13 @@ export class Model {
   readonly bodies: Body[] = [];
   /** What each user's tickets were issued for: the room by its `began`, and the token. */
   readonly tickets = new Map<User, { began: number; isExempt: boolean; isRevoked: boolean }>();
+  /** Each user begins with one. */
+  readonly registrations: Record<User, Registration[]> = {
+    ann: [FIRST_REGISTRATION],
+    bob: [FIRST_REGISTRATION],
+    eve: [FIRST_REGISTRATION],
+  };
+  lockedOut: User | undefined;
   /** Whether the room's customer has reached its limit of bytes. */
   isFull = false;
   /** When the wall clock jumped, and how many backups there were. */
@@ -64,6 +95,14 @@ export class Model {
 
   get formerCreator(): Actor | undefined {
     return this.#cluster.formerCreator;
+  }
+
+  get blocks(): Cluster["blocks"] {
+    return this.#cluster.blocks;
+  }
+
+  get signOuts(): Cluster["signOuts"] {
+    return this.#cluster.signOuts;
   }
 
   get hasCheck(): boolean {
@@ -140,6 +179,11 @@ export class Model {
     return this.members().filter((member) => member === "operator" || this.room!.grants.get(member as User)!.isManager);
   }
 
+  /** Whether somebody else has revoked the user's last grant. */
+  wasRemoved(user: User): boolean {
+    return this.#lastChange(user)?.departure === "removed";
+  }
+
   /** The offset of a read mark, or 0. */
   cursor(user: User, place: Place): number {
     return this.room?.marks.get(user)?.cursors.get(place) ?? 0;
@@ -181,6 +225,7 @@ export class Model {
       marks: new Map(),
       creator: { name: "operator", isSuspect: false, isImported: false },
       hasOperator: access === "granted",
+      isDirect: false,
       title: undefined,
       hasReceipts: false,
       settings: new Map(),
@@ -192,10 +237,10 @@ export class Model {
   }
 
   /** A backend that names the members gets no grant. */
-  createConversation(name: Actor, members: User[], title: string): void {
+  createConversation(name: Actor, members: User[], title: string | undefined, hasReceipts = true): void {
     this.create("granted");
     const creator = { name, isSuspect: name !== "operator", isImported: false };
-    this.room = { ...this.room!, creator, hasOperator: false, title, hasReceipts: true };
+    this.room = { ...this.room!, creator, hasOperator: false, title, hasReceipts };
     if (name !== "operator") this.grant(name, { isManager: true });
     for (const member of members) this.grant(member, {});
   }
@@ -294,6 +339,22 @@ export class Model {
     if (tickets) tickets.isRevoked = true;
   }
 
+  signOut(user: User): void {
+    this.revokeTokens(user);
+    this.signOuts.set(user, ++this.#time);
+  }
+
+  register(user: User, wallMs: number): void {
+    this.registrations[user].push({ time: ++this.#time, wallMs });
+  }
+
+  setBlock(user: User, other: User, isBlocked: boolean): void {
+    const users = new Set(this.blocks.get(user)?.users);
+    if (isBlocked) users.add(other);
+    else users.delete(other);
+    this.blocks.set(user, { time: ++this.#time, users: [...users] });
+  }
+
   notify(user: User, setting: Setting): void {
     this.room!.settings.set(user, { ...setting, time: ++this.#time });
   }
@@ -307,15 +368,17 @@ export class Model {
     this.#remove({ kind: "redaction", message });
   }
 
-  revoke(user: User): void {
-    if (!this.room?.grants.delete(user)) return;
+  revoke(user: User, departure: Departure): void {
+    if (!this.room?.grants.has(user)) return;
+    const successor = removeGrant(this.room, user);
     this.room.settings.delete(user);
-    this.#recordGrant(user);
+    this.#recordGrant(user, departure);
+    if (successor && this.#lastChange(successor)) this.#recordGrant(successor);
   }
 
   erase(user: User): void {
-    this.revokeTokens(user);
-    this.revoke(user);
+    this.signOut(user);
+    this.revoke(user, "left");
     for (const { created, grants } of this.trash) {
       if (grants.has(user)) this.#cluster.revocations.push({ time: ++this.#time, room: created, user, start: undefined, isManager: false });
     }
@@ -336,6 +399,9 @@ export class Model {
     this.#cluster = saved.cluster;
     const newer = this.#newerClusters(backup);
     for (const removal of newer.flatMap(({ removals }) => removals)) this.#remove(removal);
+    for (const [user, time] of newer.flatMap(({ signOuts }) => [...signOuts])) {
+      if (time > (this.signOuts.get(user) ?? 0)) this.signOuts.set(user, time);
+    }
     const { revocations } = this.#cluster;
     const known = revocations.at(-1)?.time ?? 0;
     const later = newer.flatMap((cluster) => cluster.revocations).filter(({ time }) => time > known);
@@ -390,9 +456,9 @@ export class Model {
     const grant = grants.get(user)!;
     const change = this.#lastChange(user);
     if (!change) return;
-    grant.isManager &&= change.isManager;
+    if (change.start) grant.isManager &&= change.isManager;
     const start = change.start && this.#carry(change.start, grant.start);
-    if (!start) grants.delete(user);
+    if (!start) removeGrant(this.room!, user);
     else if (start.since >= grant.start.since) grant.start = start;
   }
 
@@ -428,7 +494,9 @@ export class Model {
     this.#cluster.removals.push(removal);
     this.#apply(removal);
     // A redaction in a restored room reaches its deleted original only when that is undeleted.
-    if (removal.kind === "erasure") for (const deleted of this.trash) this.#apply(removal, deleted);
+    if (removal.kind !== "erasure") return;
+    for (const deleted of this.trash) this.#apply(removal, deleted);
+    if ((this.blocks.get(removal.user)?.time ?? Infinity) < removal.time) this.blocks.delete(removal.user);
   }
 
   /** A removal spares what was written or granted after it. */
@@ -442,18 +510,23 @@ export class Model {
         break;
       case "erasure":
         for (const entry of [...log, ...votes]) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;
+        for (const entry of log.filter(({ time }) => time < removal.time)) {
+          if (entry.author === removal.user) entry.author = "erased";
+          if (entry.mentions === removal.user) entry.mentions = "erased";
+        }
         room.uploads = room.uploads.filter(({ user, time }) => user !== removal.user || time > removal.time);
-        for (const byUser of [grants, marks, settings, restrictions]) {
+        if ((grants.get(removal.user)?.time ?? Infinity) < removal.time) removeGrant(room, removal.user);
+        for (const byUser of [marks, settings, restrictions]) {
           if ((byUser.get(removal.user)?.time ?? Infinity) < removal.time) byUser.delete(removal.user);
         }
         break;
     }
   }
 
-  #recordGrant(user: User): void {
+  #recordGrant(user: User, departure?: Departure): void {
     const { created, grants } = this.room!;
     const { start, isManager = false } = grants.get(user) ?? {};
-    this.#cluster.revocations.push({ time: ++this.#time, room: created, user, start, isManager });
+    this.#cluster.revocations.push({ time: ++this.#time, room: created, user, start, isManager, departure });
   }
 
   #lastChange(user: User): GrantChange | undefined {

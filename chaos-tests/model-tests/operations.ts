@@ -20,6 +20,7 @@ import {
   publish,
   untilMarked,
 } from "./operations/operation.js";
+import { erase } from "./operations/people.js";
 import { RIGHTS_OPERATIONS } from "./operations/rights.js";
 import { purgeAll, TRASH_OPERATIONS } from "./operations/trash.js";
 import { mayWrite } from "./rules/rights.js";
@@ -244,20 +245,7 @@ export const OPERATIONS: Record<string, Operation> = {
     },
   }),
 
-  /** The device then continues with a new token, as a new user of that name. */
-  erase: operation({
-    weight: 2,
-    args: [USERS],
-    async run(context, user) {
-      const { model, system } = context;
-      const path = `/v1/erasures/~${user}`;
-      model.erase(user);
-      await system.admin("POST", path, { revoke_for_ms: MONTH_MS });
-      await system.until(async () => assert((await system.admin<{ finished: unknown }>("GET", path)).finished, "an erasure is stuck"));
-      // It has purged those that know the user.
-      if (system.hasApp) await purgeAll(context);
-    },
-  }),
+  erase: operation({ weight: 2, args: [USERS], run: (context, user) => erase(context, user) }),
 
   /** Creates a backup, and an export of the same state. */
   backUp: operation({

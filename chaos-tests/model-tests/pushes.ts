@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { assertRule } from "./assertions.js";
 import type { Model } from "./model.js";
 import { Phone } from "./rules/notifications.js";
+import { registrationsBefore } from "./rules/people.js";
 import { USERS, type User } from "./state.js";
 import type { Push } from "./system/notifier.js";
 import type { System } from "./system/system.js";
@@ -94,6 +95,7 @@ export class Pushes {
     const phone = life?.phones.get(push.user as User);
     const [message] = [...this.#system.ids].find(([, id]) => id === push.id) ?? [];
     assert(phone && message, `a request names an unknown life, user or message: ${JSON.stringify(push)}`);
-    return push.shown ? phone.notify({ ...push.shown, message }) : phone.clear(message);
+    if (!push.shown) return phone.clear(message);
+    return phone.notify({ ...push.shown, message, ended: registrationsBefore(this.#model, push.user as User, push.validFromMs) });
   }
 }

@@ -6,14 +6,17 @@ import { namesIn } from "./attachments.js";
 import { type Model, texts } from "./model.js";
 import { refusalOf } from "./rules/rights.js";
 import { type Entry, USERS, type User } from "./state.js";
+import { SUMMARY } from "./summaries.js";
 import type { Reader, Source } from "./system/reader.js";
 import type { System } from "./system/system.js";
-import { type Credential, READER_ACTIONS } from "./system/tokens.js";
+import { type Credential, memberToken, READER_ACTIONS } from "./system/tokens.js";
 import { openReader, TRANSPORT_NAMES, TRANSPORTS, type Transport, type TransportName } from "./system/transports.js";
 import { textsIn } from "./text.js";
 
 /** The quick tier reads through this many transports after a step, and through the next ones after the next step. */
 const QUICK_TRANSPORTS = 2;
+/** Every text begins with this word. */
+const SEARCH = { q: "step" };
 
 /** A token without `manage`. */
 export interface UserCredential extends Credential {
@@ -25,7 +28,9 @@ export interface UserCredential extends Credential {
 export function tokenRefusalOf(model: Model, system: System, credential: UserCredential, action: string): string | undefined {
   const { user, rooms, actions, seconds = 1, isRevoked } = credential;
   if (isRevoked || seconds < 0) return "unauthorized";
-  if (rooms !== system.room || !actions.includes(action)) return "forbidden";
+  const isMember = actions.includes("member");
+  if (rooms !== system.room || !(isMember || actions.includes(action))) return "forbidden";
+  if (isMember && model.room && !model.room.grants.has(user)) return "forbidden";
   return refusalOf(model, user, { kind: action === "publish" ? "write" : "read" }, false);
 }
 
@@ -40,7 +45,7 @@ function plainTexts(model: Model, entries: Entry[]): Entry["text"][] {
 }
 
 /** Reads until the end of the log or an error. Only an interruption is retried, so that a short-lived leak counts too. */
-async function readOnce(system: System, transport: TransportName, source: Omit<Source, "url" | "room">): Promise<Reader> {
+export async function readOnce(system: System, transport: TransportName, source: Omit<Source, "url" | "room">): Promise<Reader> {
   const open = () => openReader(transport, { ...source, url: system.cluster.next().url, room: system.room });
   let reader = open();
   try {
@@ -97,10 +102,27 @@ export async function checkFreshReaders(model: Model, system: System): Promise<v
     const isDue = (index + step * QUICK_TRANSPORTS) % TRANSPORT_NAMES.length < QUICK_TRANSPORTS;
     if (!isThorough && !isDue) return undefined;
     const turn = step + index;
-    const credential = { user: USERS[turn % USERS.length]!, rooms: system.room, actions: READER_ACTIONS };
-    return checkReader(model, system, name, credential, turn % 2 === 1);
+    const member = memberToken(USERS[turn % USERS.length]!, system.room);
+    const credentials = [member, { ...member, actions: READER_ACTIONS }];
+    return Promise.all(credentials.map((credential) => checkReader(model, system, name, credential, turn % 2 === 1)));
   });
-  await Promise.all(checks);
+  await Promise.all([...checks, checkStranger(model, system)]);
+}
+
+/** Without a grant, a member's token finds nothing of the room, not even its name. */
+async function checkStranger(model: Model, system: System): Promise<void> {
+  const strangers = USERS.filter((user) => model.room && !model.room.grants.has(user));
+  const user = strangers[system.step % strangers.length];
+  if (!user) return;
+  const token = memberToken(user);
+  const list = await system.read<{ rooms?: unknown[] }>(token, `/v1/rooms?prefix=${system.room}`);
+  assertSame(list.body.rooms, [], `a member's token lists a foreign room: ${user} gets`);
+  const search = await system.post<{ hits?: unknown[] }>(token, "/v1/search", SEARCH);
+  assertSame(search.body.hits, [], `a member's token searches a foreign room: ${user} gets`);
+  for (const path of ["", "/messages?current=true", SUMMARY, "/search"]) {
+    const { error } = await (path === "/search" ? system.send(token, "POST", path, SEARCH) : system.send(token, "GET", path));
+    assertSame(error, "forbidden", `a member's token opens a foreign room: "${path}" gives`);
+  }
 }
 
 /** A follower gets each new text for as long as the model has it. Then it ends, and gets nothing more. */

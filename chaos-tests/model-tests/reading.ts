@@ -9,6 +9,8 @@ import type { Entry, User } from "./state.js";
 import type { System } from "./system/system.js";
 import { type Text, textsIn } from "./text.js";
 
+const ALIAS = /^~erased:[0-9a-f]{16}$/;
+
 /** The users who have reacted with one kind of data, and the ids of the reader's own reactions. */
 interface Total {
   kind: string;
@@ -31,7 +33,8 @@ interface Shown {
 }
 
 export function mentionedIn({ mentions }: { mentions?: Mentions }): string | undefined {
-  return mentions && [...(mentions.users ?? []), ...(mentions.all ? ["all"] : [])].join();
+  const users = (mentions?.users ?? []).map((user) => (ALIAS.test(user) ? "erased" : user));
+  return mentions && [...users, ...(mentions.all ? ["all"] : [])].join();
 }
 
 /** The docs do not say how equal totals and own ids are ordered. */

@@ -16,7 +16,7 @@ const FOCUSES = [
   ["follow", "backUp", "restoreCluster", "revokeToken"],
   [],
   ["stream", "redactPart", "backUp", "restoreRoom"],
-  ["announce", "visit", "changeForeign", "delete", "create", "openChannel"],
+  ["announce", "visit", "changeForeign", "delete", "create", "openChannel", "createUnsaid"],
   ["grant", "revoke", "publish", "backUp", "restoreRoom", "import"],
   ["offline", "online", "publish", "revoke", "grant", "retry", "deleteByMistake"],
   ["edit", "trim", "fill", "redact", "backUp", "restoreRoom", "delete", "keepDeleted", "undelete"],
@@ -35,6 +35,10 @@ const CONVERSATION_FOCUSES = [
   ["say", "readUpTo", "read", "vote", "notify", "jumpClock"],
   ["whileFull", "throttle", "publish", "loseAck", "retry"],
   ["say", "answer", "revoke", "admit", "readUpTo", "backUp", "restoreRoom", "deleteByMistake"],
+  ["block", "unblock", "say", "mention", "answer", "readThread", "awaitPushes"],
+  ["direct", "leave", "revoke", "block", "unblock", "erase", "restoreCluster", "restoreRoom"],
+  ["claim", "leave", "invite", "block", "restrict", "closeAccount", "import"],
+  ["lockOut", "signOut", "register", "say", "erase", "restoreCluster"],
   [],
 ];
 const FILE_ESSENTIAL = [...ESSENTIAL, "sendFiles", "takeTickets", "stopOwner"];
@@ -92,7 +96,7 @@ export async function drawSequence(seed: number, isThorough: boolean): Promise<S
 export async function drawConversation(seed: number): Promise<Sequence> {
   const available = Object.keys(OPERATIONS).filter((name) => !OPERATIONS[name]!.isCostly);
   return {
-    world: { ...drawWorld(seed, true, ["open", "pair", "group", "private", "pair", "group", "empty"]), isConversation: true },
+    world: { ...drawWorld(seed, true, ["open", "pair", "group", "private", "direct", "group", "empty"]), isConversation: true },
     steps: [...(await drawSteps(seed, available, CONVERSATION_ESSENTIAL, CONVERSATION_FOCUSES)), "awaitPushes"],
   };
 }

@@ -20,6 +20,7 @@ export const STARTS = {
   empty: ["create granted", "backUp"],
   open: ["create token"],
   pair: ["createPair"],
+  direct: ["direct ann"],
   group: ["claim ann both new"],
 } satisfies Record<string, Step[]>;
 
@@ -43,7 +44,7 @@ export const LAST_STEPS: Step[] = [...USERS.flatMap((user) => [`online ${user}`,
 export function parseReplay(replay: string): { world: World; steps: Step[] } {
   const [first = "", ...steps] = replay.trim().split(/\s*,\s*/);
   const [, room, start = "private", three, conversation] =
-    /^(plain|app)(?: (private|empty|open|pair|group))?( three-nodes)?( conversation)?$/.exec(first) ?? [];
+    /^(plain|app)(?: (private|empty|open|pair|direct|group))?( three-nodes)?( conversation)?$/.exec(first) ?? [];
   assert(room, `REPLAY: "${first}" is not a start, for example "plain" or "app open three-nodes"`);
   const isConversation = conversation !== undefined;
   const misplaced = steps.find((step) => !isConversation && step.split(" ")[0]! in CONVERSATION_OPERATIONS);

@@ -19,7 +19,8 @@ export interface Content {
   stream?: "open" | "part" | "end";
   /** In a part: the item of the stream that its writer sent before it. */
   previous?: Text;
-  mentions?: User | "all";
+  /** An erasure replaces its user with an alias, here and in `author`. */
+  mentions?: User | "all" | "erased";
   files?: Attachment[];
   /** Whether it is a reply that stays in its thread. */
   isInThread?: true;
@@ -39,7 +40,7 @@ export interface Stamp {
 
 /** Stored content. It stays in the model when it is trimmed or removed. */
 export interface Entry extends Content {
-  author: User | "timer" | "operator" | "backend" | "visitor";
+  author: User | "timer" | "operator" | "backend" | "visitor" | "erased";
   time: number;
   /** Missing until the checks of its step have read the log. */
   stamp?: Stamp;
@@ -82,6 +83,8 @@ export interface GrantOptions {
   since?: "now" | "beginning";
   isManager?: boolean;
   startsRead?: boolean;
+  /** The user in whose name a backend grants. */
+  by?: User;
 }
 
 interface Creator {
@@ -121,6 +124,8 @@ export interface Room {
   creator: Creator;
   /** Whether the operator has a grant, as the creator. */
   hasOperator: boolean;
+  /** Whether `direct` has created it. */
+  isDirect: boolean;
   title: string | undefined;
   hasReceipts: boolean;
   settings: Map<User, Setting & { time: number }>;
@@ -137,12 +142,16 @@ export interface Room {
 
 export type Removal = { kind: "redaction"; message: Text } | { kind: "erasure"; user: User; time: number };
 
+/** Why a grant has ended. An erased user counts as having left. */
+export type Departure = "left" | "removed";
+
 export interface GrantChange {
   time: number;
   room: number;
   user: User;
   start: Start | undefined;
   isManager: boolean;
+  departure?: Departure | undefined;
 }
 
 export interface Cluster {
@@ -153,6 +162,10 @@ export interface Cluster {
   revocations: GrantChange[];
   /** The creator of the room that was deleted last, if that room had grants. */
   formerCreator: Actor | undefined;
+  /** Each user's list, oldest first, and when it last changed. */
+  blocks: Map<User, { time: number; users: User[] }>;
+  /** When each user's earlier tokens were last revoked. */
+  signOuts: Map<User, number>;
   hasCheck: boolean;
   keepsDeleted: boolean;
   /** The deleted rooms that it keeps, oldest first. */
@@ -162,6 +175,12 @@ export interface Cluster {
 export interface Backup {
   room: Room | undefined;
   cluster: Cluster;
+}
+
+/** A device that a backend sends pushes to. */
+export interface Registration {
+  time: number;
+  wallMs: number;
 }
 
 export interface Device {

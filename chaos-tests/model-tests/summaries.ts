@@ -3,6 +3,7 @@ import type { RoomInfo } from "@roomkeeper/client";
 import type { Summary } from "../../clients/typescript/src/wire/protocol.js";
 import { assertSame } from "./assertions.js";
 import type { Model } from "./model.js";
+import { isBlockedInPair, unblockedMessages } from "./rules/people.js";
 import { badgeOf, type Counts, countsOf, type News, newsOf } from "./rules/unread.js";
 import type { User } from "./state.js";
 import type { System } from "./system/system.js";
@@ -18,7 +19,7 @@ function expectedLine(model: Model, system: System, user: User, isExempt: boolea
   const { title, hasReceipts, settings, restrictions } = model.room!;
   const { level, mutedUntil } = settings.get(user) ?? {};
   const counts = countsOf(news);
-  const newest = model.messages(user, isExempt).findLast(({ isInThread }) => !isInThread);
+  const newest = unblockedMessages(model, user, isExempt).findLast(({ isInThread }) => !isInThread);
   return {
     ...counts,
     threads: counts.threads.map((thread) => ({ ...thread, root: system.ids.get(thread.root)! })),
@@ -55,7 +56,7 @@ function aspectsOf(line: Line, isExempt: boolean): Record<string, unknown> {
     replies: line.replies ?? 0,
     threads: [line.thread_unread ?? 0, line.thread_mentions ?? 0, threads],
     preview: line.last,
-    description: [line.meta, line.receipts],
+    description: [line.meta?.["title"], line.receipts],
     members: [line.members ?? [], line.member_count ?? 0],
     setting: [line.notify?.level ?? "default", future(line.notify?.muted_until)],
     // The docs leave open whether a token with `manage` is shown the restriction that it ignores.
@@ -77,6 +78,13 @@ export async function checkSummary(model: Model, system: System, user: User, rea
   assertSame(value !== undefined, model.hasAccess(user, isExempt), `access to a summary is wrong: whether ${reader} gets ${user}'s is`);
   if (!value) return;
   assertSame(value.committed, model.cursor(user, "room"), `a cursor is wrong: that of ${user} is`);
+  if (!isExempt && model.room!.access === "granted") {
+    assertSame(
+      value.actions?.includes("publish"),
+      !isBlockedInPair(model, user),
+      `a summary has the wrong actions: whether ${user} may publish is`,
+    );
+  }
   compareLine(model, system, user, isExempt, { ...value, last: textsIn(value.last?.data) }, "a summary");
 }
 

@@ -53,15 +53,16 @@ export class Commands {
   }
 
   grant(target: User, options: GrantOptions): Command {
-    const { since, isManager, startsRead } = options;
-    const body = { user: target, since, ...(isManager && { actions: ALL_ACTIONS }), ...(startsRead && { unread: false }) };
-    return this.#command({ kind: isManager ? "promote" : "grant", target }, "/grant", body, (model) =>
+    const { since, isManager, startsRead, by } = options;
+    const body = { user: target, since, by, ...(isManager && { actions: ALL_ACTIONS }), ...(startsRead && { unread: false }) };
+    return this.#command({ kind: isManager ? "promote" : "grant", target, by }, "/grant", body, (model) =>
       model.grant(target, options, this.actor),
     );
   }
 
   revoke(target: User): Command {
-    return this.#command({ kind: "revoke", target }, "/revoke", { user: target }, (model) => model.revoke(target));
+    const departure = target === this.actor ? "left" : "removed";
+    return this.#command({ kind: "revoke", target }, "/revoke", { user: target }, (model) => model.revoke(target, departure));
   }
 
   restrict(target: User, until: number): Command {

@@ -4,7 +4,7 @@ import type { Mentions } from "@roomkeeper/client";
 import { assertSame } from "../assertions.js";
 import type { Model } from "../model.js";
 import { threadRoot } from "../reading.js";
-import { mayWrite, refusalOf } from "../rules/rights.js";
+import { isSilenced, mayWrite, refusalOf } from "../rules/rights.js";
 import { isMention, newsOf, placeOf, unreadReplies } from "../rules/unread.js";
 import { type Content, type Entry, LEVELS, USERS, type User, type Vote } from "../state.js";
 import { ENDS } from "../system/clock.js";
@@ -29,6 +29,7 @@ import {
   untilMarked,
 } from "./operation.js";
 import { OVERLAP_OPERATIONS } from "./overlaps.js";
+import { PEOPLE_OPERATIONS } from "./people.js";
 import { PUSH_OPERATIONS } from "./pushes.js";
 
 const MENTIONED = [...USERS, "all"] as const;
@@ -64,6 +65,7 @@ export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
   ...LIMIT_OPERATIONS,
   ...CLOCK_OPERATIONS,
   ...PUSH_OPERATIONS,
+  ...PEOPLE_OPERATIONS,
 
   /** The user writes over HTTP, as from a notification. A queued message was written an hour ago. */
   say: operation({
@@ -175,7 +177,7 @@ export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
   unvote: operation({
     weight: 4,
     args: [USERS],
-    when: ({ model }, user) => newestVote(model, user),
+    when: ({ model }, user) => newestVote(model, user) && !isSilenced(model, user),
     async run({ model, system }, user) {
       const { text } = newestVote(model, user)!;
       model.redact(text);

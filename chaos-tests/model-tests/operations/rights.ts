@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { assertSame, assertSubset } from "../assertions.js";
 import { type Model, texts } from "../model.js";
-import { checkReader, tokenRefusalOf, type UserCredential } from "../readers.js";
+import { checkReader, readOnce, tokenRefusalOf, type UserCredential } from "../readers.js";
 import { type Entry, USERS, type User } from "../state.js";
 import { type CentrifugeClient, withCentrifuge } from "../system/centrifuge.js";
 import type { System } from "../system/system.js";
-import { API_SENDER, channelToken, READER_ACTIONS, VISITOR } from "../system/tokens.js";
+import { API_SENDER, BACKEND, channelToken, READER_ACTIONS, VISITOR } from "../system/tokens.js";
 import { TRANSPORT_NAMES, TRANSPORTS } from "../system/transports.js";
 import { type Context, type Operation, operation } from "./operation.js";
 
@@ -14,6 +14,7 @@ const LIVE_TRANSPORTS = TRANSPORT_NAMES.filter((name) => TRANSPORTS[name].action
 
 /** How each token differs from one that may read and publish. */
 const TOKENS = {
+  member: { actions: ["member"] },
   otherRoom: { rooms: "other" },
   publishOnly: { actions: ["publish"] },
   subscribeOnly: { actions: ["subscribe"] },
@@ -100,6 +101,32 @@ export const RIGHTS_OPERATIONS: Record<string, Operation> = {
       if (!refusal) model.append(user, text);
       const { error } = await system.send(credential, "POST", "/messages", { messages: [{ id, data: { type: "say", text } }] });
       assertSame(error, refusal, "a token's access is wrong: a publish gives");
+    },
+  }),
+
+  /** A backend uses a room that is missing. The check after the step finds a room that this has created. */
+  strayBackend: operation({
+    weight: 6,
+    args: [],
+    when: ({ model }) => !model.room,
+    async run({ system }) {
+      const publish = await system.send(BACKEND, "POST", "/messages", { messages: [{ id: crypto.randomUUID(), data: { type: "say" } }] });
+      assertSame(publish.error, "not_found", "a backend creates a room by accident: its publish gives");
+      const { end } = await readOnce(system, "socket", { credential: BACKEND, from: "beginning" });
+      assertSame(end, "not_found", "a backend creates a room by accident: its join gives");
+    },
+  }),
+
+  /** A backend, or Ann with a member's token, creates the room without naming its access. */
+  createUnsaid: operation({
+    weight: 6,
+    args: [["backend", "member"]],
+    when: ({ model }) => !model.room,
+    async run({ model, system }, creator) {
+      if (creator === "backend") model.create("granted");
+      else model.createConversation("ann", [], undefined, false);
+      const credential = creator === "backend" ? BACKEND : { user: "ann", rooms: "*", actions: ["member", "create"] };
+      assertSame((await system.send(credential, "PUT", "", {})).error, undefined, `a create is refused: the ${creator} gets`);
     },
   }),
 

@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Model } from "../model.js";
 import type { Entry, User } from "../state.js";
 import type { Text } from "../text.js";
+import { endedRegistrations } from "./people.js";
 import { audible, hasRead, newsOf, REASONS, type Reason, totalOf } from "./unread.js";
 
 interface Notice {
@@ -21,10 +22,12 @@ export interface Notification extends Notice {
   unread: number;
   mentions: number;
   isReplacement: boolean;
+  /** How many of the user's registrations its `valid_from` ends. */
+  ended: number;
 }
 
 /** What a round could have told the user at one moment. */
-interface State extends Pick<Notification, "title" | "unread" | "mentions"> {
+interface State extends Pick<Notification, "title" | "unread" | "mentions" | "ended"> {
   news: Text[];
   notices: Notice[];
 }
@@ -57,7 +60,7 @@ export class Phone {
     this.#debts = new Map();
     const followsShown =
       news.some(({ message }) => message.text === this.#latest?.message) && news.every(({ message }) => message.time >= began);
-    for (const { message, reason } of audible(model, this.#user, news)) {
+    for (const { message, reason } of model.lockedOut === this.#user ? [] : audible(model, this.#user, news)) {
       const { text } = message;
       const completion = completionOf(model, message);
       if (!completion || completion.time < began) continue;
@@ -72,13 +75,20 @@ export class Phone {
         this.#debts.set(text, { reason: isAsStrong(reason, debt.reason) ? debt.reason : reason, isPaid: debt.isPaid || !needsRound });
     }
     for (const entry of model.log) if (completionOf(model, entry)) this.#completed.add(entry.text);
-    this.#states.push({ title: isPrivate ? title : undefined, ...totalOf(news), news: news.map(({ message }) => message.text), notices });
+    const ended = endedRegistrations(model, this.#user);
+    this.#states.push({
+      title: isPrivate ? title : undefined,
+      ...totalOf(news),
+      ended,
+      news: news.map(({ message }) => message.text),
+      notices,
+    });
   }
 
   /** The room was deleted or replaced. */
   observeEnd(): void {
     this.#debts.clear();
-    this.#states.push({ title: undefined, unread: 0, mentions: 0, news: [], notices: [] });
+    this.#states.push({ title: undefined, unread: 0, mentions: 0, ended: 0, news: [], notices: [] });
   }
 
   forgetPastStates(): void {
@@ -108,6 +118,7 @@ export class Phone {
 
     if (!states.some(justifies) || !states.some((state) => state.title === title)) return "a notification is wrong";
     if (!earliest) return "a notification miscounts";
+    if (!states.some((state) => justifies(state) && state.ended === notification.ended)) return "a notification goes to the wrong devices";
     return isRepeat ? "a burst notifies twice" : undefined;
   }
 

@@ -3,6 +3,7 @@ import type { Badge } from "@roomkeeper/client";
 import type { Model } from "../model.js";
 import type { Entry, Place, User } from "../state.js";
 import type { Text } from "../text.js";
+import { unblockedMessages } from "./people.js";
 
 /** If several apply, the first wins. */
 export const REASONS = ["mention", "reply", "message"] as const;
@@ -61,7 +62,7 @@ function reasonOf(model: Model, user: User, message: Entry): Reason | undefined 
 
 /** Oldest first. */
 export function newsOf(model: Model, user: User, isExempt?: boolean): News[] {
-  return model.messages(user, isExempt).flatMap((message) => {
+  return unblockedMessages(model, user, isExempt).flatMap((message) => {
     const reason = reasonOf(model, user, message);
     return reason && message.author !== user && !hasRead(model, user, message) ? { message, reason } : [];
   });
@@ -107,5 +108,6 @@ export function badgeOf(model: Model, user: User, news: News[]): Badge {
 
 /** A page also counts the replies that do not concern the user, or stand in the room. */
 export function unreadReplies(model: Model, user: User, root: Text): number {
-  return model.messages(user).filter((reply) => reply.ref === root && reply.author !== user && !hasRead(model, user, reply, root)).length;
+  return unblockedMessages(model, user).filter((reply) => reply.ref === root && reply.author !== user && !hasRead(model, user, reply, root))
+    .length;
 }

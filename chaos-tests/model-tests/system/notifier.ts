@@ -15,7 +15,7 @@ interface Unread {
   life: string;
   meta?: { title: string };
   messages: Current[];
-  users: (Named & Pick<Notification, "reason" | "unread" | "mentions"> & { replaces?: number })[];
+  users: (Named & Pick<Notification, "reason" | "unread" | "mentions"> & { replaces?: number; valid_from?: number })[];
 }
 
 type Request = { type: "room.unread"; data: Unread } | { type: "room.cleared"; data: { life: string; users: Named[] } };
@@ -26,7 +26,8 @@ export interface Push extends Named {
   /** The id of the message at the offset, unless no request had that message. */
   id: string | undefined;
   /** Missing in `room.cleared`. */
-  shown?: Omit<Notification, "message">;
+  shown?: Omit<Notification, "message" | "ended">;
+  validFromMs?: number | undefined;
 }
 
 export class Notifier extends Backend<Request> {
@@ -61,11 +62,11 @@ export class Notifier extends Backend<Request> {
       if (users.some(({ replaces }) => replaces !== undefined)) this.lostReplacements++;
       return { status: 503 };
     }
-    for (const { user, reason, offset, unread, mentions, replaces } of users) {
+    for (const { user, reason, offset, unread, mentions, replaces, valid_from } of users) {
       const message = messages.find((candidate) => candidate.offset === offset);
       const texts = textsIn([message?.data, message?.parts]);
       const shown = { reason, texts, title: meta?.title, unread, mentions, isReplacement: replaces !== undefined };
-      this.pushes.push({ life, user, offset, id: message?.id, shown });
+      this.pushes.push({ life, user, offset, id: message?.id, shown, validFromMs: valid_from });
     }
     return { status: 204 };
   }

@@ -13,8 +13,9 @@ import { type Exchange, FileClient } from "./files.js";
 import { Follower } from "./follower.js";
 import { Moderator } from "./moderator.js";
 import { DELAY_MS, Notifier } from "./notifier.js";
+import { PAIR_HASH, People } from "./people.js";
 import { type Item, Receiver } from "./receiver.js";
-import { ALL_ACTIONS, API_KEY, type Credential, READER_ACTIONS, tokenOf, USER_ACTIONS } from "./tokens.js";
+import { ALL_ACTIONS, API_KEY, BACKEND, type Credential, READER_ACTIONS, tokenOf, USER_ACTIONS } from "./tokens.js";
 import type { TransportName } from "./transports.js";
 import { Worker } from "./worker.js";
 
@@ -34,7 +35,7 @@ export default app({
   views: { pinned: () => rows.get("pinned") ?? null },
 });`;
 
-const OPERATOR: Credential = { user: "operator", rooms: "*", actions: ALL_ACTIONS, role: "admin" };
+const OPERATOR: Credential = { ...BACKEND, role: "admin" };
 const PLACE = "place";
 const WEBHOOK_SECRET = `whsec_${"A".repeat(32)}`;
 const PAGE_MAX = 1_000;
@@ -73,12 +74,14 @@ export class System {
   readonly hasApp: boolean;
   readonly isConversation: boolean;
   readonly isThorough: boolean;
+  /** The name of Ann's and Bob's direct conversation, whatever kind of room has it. */
   readonly room: string;
   readonly cluster: Cluster;
   readonly receiver = new Receiver();
   readonly notifier = new Notifier();
   readonly moderator = new Moderator();
   readonly files: FileClient = new FileClient(this);
+  readonly people: People = new People(this);
   readonly devices: Record<User, Device>;
   /** Each user's latest follower, which may have ended. */
   readonly followers = new Map<User, Follower>();
@@ -106,7 +109,7 @@ export class System {
     this.hasApp = hasApp;
     this.isConversation = isConversation;
     this.isThorough = isThorough;
-    this.room = hasApp ? "pad:team" : "team";
+    this.room = (hasApp ? "pad:" : "team:") + PAIR_HASH;
     this.cluster = new Cluster(this.#folder, port, nodes);
     this.#timeoutMs = timeoutMs;
     const device = (user: User): Device => {
@@ -134,6 +137,7 @@ export class System {
   /** Starts an empty cluster, with the app and the webhooks. */
   async startCluster(): Promise<void> {
     await this.cluster.start();
+    await this.people.storeSecret();
     if (this.hasApp) await this.admin("PUT", "/v1/apps/pad", { entry: "pad.ts", files: { "pad.ts": APP } });
     await this.admin("PUT", "/v1/webhooks/model", { rooms: [this.room], url: this.receiver.url, secret: WEBHOOK_SECRET });
     if (!this.isConversation) return;
@@ -204,19 +208,22 @@ export class System {
     return `${this.cluster.restarts}/${shards[0]!.epoch}`;
   }
 
-  /** Reads a path of the client port. The reply may be an error. */
+  /** A request to a path of the client port. The reply may be an error, as for `read`, `post` and `send`. */
+  call<Body>(sender: Sender, method: string, path: string, body?: object): Promise<Reply<Body>> {
+    return this.#fetch(sender, method, this.cluster.next().url + path, body);
+  }
+
   read<Body>(reader: Sender, path: string): Promise<Reply<Body>> {
-    return this.#fetch(reader, "GET", this.cluster.next().url + path);
+    return this.call(reader, "GET", path);
   }
 
-  /** Posts to a path of the client port. The reply may be an error. */
   post<Body>(sender: Sender, path: string, body: object): Promise<Reply<Body>> {
-    return this.#fetch(sender, "POST", this.cluster.next().url + path, body);
+    return this.call(sender, "POST", path, body);
   }
 
-  /** A request to a path below the room. The reply may be an error. */
+  /** A request to a path below the room. */
   send<Body>(sender: Sender, method: string, path: string, body?: object): Promise<Reply<Body>> {
-    return this.#fetch(sender, method, `${this.cluster.next().url}/v1/rooms/${this.room}${path}`, body);
+    return this.call(sender, method, `/v1/rooms/${this.room}${path}`, body);
   }
 
   /** Updates `life`, `first` and `head`. Returns the reply's status. */
@@ -256,7 +263,7 @@ export class System {
 
   /** The operator's request to a path of the client port. */
   async operate<Body>(method: string, path: string, body?: object): Promise<Body> {
-    return accepted(await this.#fetch<Body>("operator", method, this.cluster.next().url + path, body), `${method} ${path}`);
+    return accepted(await this.call<Body>("operator", method, path, body), `${method} ${path}`);
   }
 
   /** The operator's request to a path below the room. */

@@ -26,6 +26,14 @@ export interface Credential {
   role?: "admin";
 }
 
+/** It has the operator's name, but no role. */
+export const BACKEND: Credential = { user: "operator", rooms: "*", actions: ALL_ACTIONS };
+
+/** What the backend packages sign for a user. */
+export function memberToken<Name extends string>(user: Name, rooms = "*"): Credential & { user: Name } {
+  return { user, rooms, actions: ["member"] };
+}
+
 function now(): number {
   return Math.floor(Date.now() / 1000);
 }
