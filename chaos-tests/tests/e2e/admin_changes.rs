@@ -17,14 +17,14 @@ async fn send(cluster: &Cluster, turn: usize, method: &Method, path: &str, body:
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn list_shows_the_change_that_another_node_has_just_made() {
+async fn change_keeps_the_setting_that_another_node_has_just_changed() {
     let cluster = Cluster::start(NODES).await.unwrap();
     for turn in 0..50 * NODES {
         let apps = json!([format!("bot{turn}")]);
         let service = json!({ "url": "http://127.0.0.1:9/unused", "apps": apps });
         send(&cluster, turn, &Method::PUT, "services/model", &service).await;
-        let listing = send(&cluster, turn + 1, &Method::GET, "services", &Value::Null).await;
-        assert_eq!(listing["services"][0]["apps"], apps);
+        let moved = json!({ "url": "http://127.0.0.1:9/moved", "replace": true });
+        assert_eq!(send(&cluster, turn + 1, &Method::POST, "services/model", &moved).await["apps"], apps);
     }
 }
 

@@ -88,7 +88,6 @@ async fn check_refusals(cluster: &Cluster, url: &str) {
             400,
             "the node sets",
         ),
-        (Method::PUT, "model", json!({ "url": url, "apps": [] }), 400, "at least one app"),
         (Method::PUT, "a.b", json!({ "url": url }), 400, "a service's name"),
         (Method::DELETE, "other", Value::Null, 409, "no service other"),
     ] {
@@ -101,17 +100,23 @@ async fn check_refusals(cluster: &Cluster, url: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn check_gets_a_secret_once_and_never_shows_it_again() {
     let cluster = Cluster::start(1).await.unwrap();
-    run(&cluster, &["service", "add", "moderate", "--to", "http://127.0.0.1/unused"], 0).await;
+    let added = run(&cluster, &["service", "add", "moderate", "--to", "http://127.0.0.1/unused"], 0).await;
+    assert!(added.contains("Apps that may call it: none."), "{added}");
     let admin = Http::new(format!("http://{}", cluster.addresses(0).admin)).unwrap();
     let admin = admin.with("roomkeeper-admin", "1").with("content-type", "application/json");
     let put =
         async |body: Value| admin.send(Method::PUT, "/v1/checks/safety", body.to_string()).await.unwrap();
     let is_named = async || cluster.roomkeeper(&["doctor"]).await.unwrap().1.contains("does not sign");
-    assert_eq!(put(json!({ "rooms": ["dm:*"], "service": "moderate" })).await.status, 204);
+    assert_eq!(
+        put(json!({ "rooms": ["dm:*"], "service": "moderate", "on_failure": "refuse" })).await.status,
+        204
+    );
     assert!(is_named().await);
 
     let replace = |rooms| ["check", "add", "safety", "--rooms", rooms, "--service", "moderate", "--replace"];
-    assert!(run(&cluster, &replace("signed:*"), 0).await.contains("whsec_"));
+    let said = run(&cluster, &replace("signed:*"), 0).await;
+    assert!(said.contains("whsec_") && said.contains("the messages are refused"), "{said}");
+    assert!(run(&cluster, &replace("dm:*")[..7], 1).await.contains("--replace"));
     let begun = Instant::now();
     while !run(&cluster, &["audit"], 0).await.contains("signed:*") {
         assert!(begun.elapsed() < LIMIT, "the audit log lacks the check");
@@ -221,7 +226,7 @@ async fn drill_posts_nothing_until_it_is_resumed() {
     let url = |listener: &TcpListener| format!("http://{}/", listener.local_addr().unwrap());
     let production = Cluster::start(1).await.unwrap();
     run(&production, &["app", "deploy", &app], 0).await;
-    run(&production, &["service", "add", "model", "--to", &url(&service)], 0).await;
+    run(&production, &["service", "add", "model", "--to", &url(&service), "--apps", "bot"], 0).await;
     run(&production, &["webhook", "add", "all", "--rooms", "bot:*", "--url", &url(&receiver)], 0).await;
     let check = ["check", "add", "safety", "--rooms", "dm:*", "--service", "model", "--on-failure", "accept"];
     run(&production, &check, 0).await;

@@ -124,10 +124,12 @@ async fn webhook_shows_its_backlog_and_delivers_it_after_a_restore() {
     run(&restored, &["room", "publish", ROOM, "--data", "5"]).await;
     until("delivery continues", async || receiver.lock().accepted.last().is_some_and(|last| last == 5)).await;
     let replace = ["webhook", "add", "search", "--rooms", "chat:*", "--url", &url, "--replace"];
-    assert!(run(&restored, &replace).await.contains("former secret no longer signs"));
+    assert!(!run(&restored, &replace).await.contains("whsec_"));
     let push = ["webhook", "add", "push", "--rooms", "chat:*", "--url", &url, "--notify"];
     run(&restored, &[&push[..], &["--no-content"]].concat()).await;
-    assert!(run(&restored, &[&push[..], &["--replace"]].concat()).await.contains(", with content."));
+    assert!(run(&restored, &[&push[..], &["--replace"]].concat()).await.contains(", without content."));
+    let undo = ["webhook", "add", "push", "--replace", "--notify", "--content"];
+    assert!(run(&restored, &undo).await.contains(", with content."));
     run(&restored, &["webhook", "remove", "push"]).await;
     run(&restored, &["webhook", "remove", "search"]).await;
     assert!(run(&restored, &["webhook", "list"]).await.contains("no webhooks"));

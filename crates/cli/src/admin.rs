@@ -92,6 +92,24 @@ impl AdminArgs {
         serde_json::from_slice(&body).with_context(|| format!("unexpected response to {path}"))
     }
 
+    /// Posts a change. Returns the node's result, or why it refused.
+    ///
+    /// # Errors
+    /// As [`AdminArgs::get`].
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        connect: &ConnectArgs,
+        path: &str,
+        body: &(impl Serialize + Sync),
+    ) -> Result<Result<T, String>> {
+        match self.send(connect, Method::POST, path, body).await? {
+            Ok(body) => serde_json::from_slice(&body)
+                .map(Ok)
+                .with_context(|| format!("unexpected response to {path}")),
+            Err(why) => Ok(Err(why)),
+        }
+    }
+
     /// Asks one node after the other until one answers, or refuses with a reason.
     ///
     /// # Errors

@@ -40,14 +40,12 @@ pub async fn admin_answer(answer: reqwest::Response) -> Result<reqwest::Response
     let body: serde_json::Value = answer.json().await.unwrap_or_default();
     let error = &body["error"];
     let why = error.as_str().or_else(|| error["message"].as_str());
-    Err(match why {
-        None => status.to_string(),
-        Some(UNKNOWN_ROUTE) => {
-            "the node does not know this command: it runs an earlier release, or this is not its admin port"
-                .to_owned()
-        }
-        Some(why) => why.to_owned(),
-    })
+    if why == Some(UNKNOWN_ROUTE) || status == reqwest::StatusCode::METHOD_NOT_ALLOWED {
+        let why =
+            "the node does not know this command: it runs an earlier release, or this is not its admin port";
+        return Err(why.to_owned());
+    }
+    Err(why.map_or_else(|| status.to_string(), str::to_owned))
 }
 
 /// Which cluster a command talks to, and as whom: from [flags], the environment and the [profile].

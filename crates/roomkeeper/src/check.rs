@@ -10,12 +10,12 @@ use roomkeeper_auth::RoomPattern;
 use roomkeeper_monitoring::doctor::{Finding, Topic};
 use roomkeeper_outbound::Secret;
 use roomkeeper_services::ServiceName;
-use roomkeeper_services::checks::{CheckDefinition, CheckName, Listed, Listing, OnFailure, PATH};
+use roomkeeper_services::checks::{CheckChange, CheckName, Listed, Listing, OnFailure, PATH, Saved};
 
 use crate::cli::admin::{AdminArgs, AdminReply};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
-use crate::webhook::{read_secret, show_secret};
+use crate::webhook::{millis, read_secret, show_secret};
 
 /// `roomkeeper check`.
 #[derive(Debug, Args)]
@@ -52,21 +52,22 @@ struct AddArgs {
     #[arg(value_parser = input::value::<CheckName>)]
     name: CheckName,
     /// Room patterns, comma-separated, such as 'dm:*'. Private rooms match only patterns that start with ~
-    #[arg(long, required = true, value_delimiter = ',', value_name = "PATTERN,…", value_parser = input::value::<RoomPattern>)]
+    #[arg(long, required_unless_present = "replace", value_delimiter = ',', value_name = "PATTERN,…", value_parser = input::value::<RoomPattern>)]
     rooms: Vec<RoomPattern>,
     /// The service that decides, from `roomkeeper service add`
-    #[arg(long, value_parser = input::value::<ServiceName>)]
-    service: ServiceName,
-    /// How long to wait for the service's answer: at most 60s, or 8s if --on-failure is `accept` or `refuse`
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = input::value::<humantime::Duration>)]
-    timeout: humantime::Duration,
+    #[arg(long, required_unless_present = "replace", value_parser = input::value::<ServiceName>)]
+    service: Option<ServiceName>,
+    /// How long to wait for the service's answer: at most 60s, or 8s if --on-failure is `accept` or `refuse` [default: 2s]
+    #[arg(long, value_name = "TIME", value_parser = input::value::<humantime::Duration>)]
+    timeout: Option<humantime::Duration>,
     /// If the service fails: `retry` makes senders try again, `accept` stores the messages unchecked, and `refuse` refuses them
-    #[arg(long, value_name = "POLICY", default_value = "retry", value_parser = input::value::<OnFailure>)]
-    on_failure: OnFailure,
+    /// [default: retry]
+    #[arg(long, value_name = "POLICY", value_parser = input::value::<OnFailure>)]
+    on_failure: Option<OnFailure>,
     /// Sign with the whsec_ secret in this file instead of a new one
     #[arg(long, value_name = "FILE", value_parser = input::path())]
     secret_file: Option<PathBuf>,
-    /// Replace the settings of an existing check. Without --secret-file, it keeps its secret
+    /// Change an existing check. It keeps its secret, and each setting that you omit
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
@@ -109,38 +110,32 @@ pub(crate) async fn run(CheckArgs { command }: CheckArgs) -> Result<u8> {
 
 async fn add(args: AddArgs) -> Result<AdminReply> {
     let AddArgs { name, rooms, service, timeout, on_failure, secret_file, replace, cluster } = args;
-    let Cluster { admin, connect } = &cluster;
-    let given = secret_file.as_deref().map(read_secret).transpose()?;
-    let listing: Listing = admin.get(connect, PATH).await?;
-    let former = listing.checks.iter().find(|listed| listed.name == name.to_string());
-    if former.is_some() && !replace {
-        return Ok(AdminReply::Refused(format!("the check {name} exists: use another name, or --replace")));
-    }
-    let has_secret = given.is_some() || former.is_some_and(|former| former.signed);
-    let generated = (listing.can_sign && !has_secret).then(Secret::generate);
-    let check = CheckDefinition {
-        rooms,
-        service: service.to_string(),
-        timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
+    let change = CheckChange {
+        rooms: (!rooms.is_empty()).then_some(rooms),
+        service: service.map(|service| service.to_string()),
+        timeout_ms: timeout.map(millis),
         on_failure,
-        secret: given.or(generated.clone()),
+        secret: secret_file.as_deref().map(read_secret).transpose()?,
+        initial_secret: Some(Secret::generate()),
+        replace,
     };
-    let reply = admin.ask_with(connect, Method::PUT, &format!("{PATH}/{name}"), &check).await?;
-    if reply == AdminReply::Done {
-        eprintln!(
-            "The check {name} now asks the service {service} about messages in {}",
-            joined(&check.rooms)
-        );
-        eprintln!("If that fails or takes over {timeout}, {}.", consequence(on_failure));
-        if let Some(secret) = generated {
-            show_secret(secret);
-        } else if !has_secret {
-            eprintln!(
-                "warning: its requests are not signed: after `roomkeeper upgrade finish`, repeat this with --replace"
-            );
-        }
+    let saved: Saved = match cluster.admin.post(&cluster.connect, &format!("{PATH}/{name}"), &change).await? {
+        Ok(saved) => saved,
+        Err(why) => return Ok(AdminReply::Refused(why)),
+    };
+    let timeout = humantime::format_duration(Duration::from_millis(saved.timeout_ms));
+    eprintln!(
+        "The check {name} now asks the service {} about messages in {}",
+        saved.service,
+        joined(&saved.rooms)
+    );
+    eprintln!("If that fails or takes over {timeout}, {}.", consequence(saved.on_failure));
+    if saved.uses_initial_secret
+        && let Some(secret) = change.initial_secret
+    {
+        show_secret(secret);
     }
-    Ok(reply)
+    Ok(AdminReply::Done)
 }
 
 /// Names the checks without a secret. A note, as their services may verify a header instead.

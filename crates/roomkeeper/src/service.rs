@@ -1,12 +1,12 @@
 //! `roomkeeper service …`: adds, lists and removes the services that apps call (`docs/calls.md`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roomkeeper_services::{AddService, Listed, Listing, PATH, ServiceName};
+use roomkeeper_services::{Listed, Listing, PATH, ServiceChange, ServiceName};
 use roomkeeper_types::AppName;
 use roomkeeper_webhooks::Endpoint;
 
@@ -29,21 +29,24 @@ enum ServiceCommand {
         #[arg(value_parser = input::value::<ServiceName>)]
         name: ServiceName,
         /// The service's URL, such as https://example.com/v1/chat/completions
-        #[arg(long, value_name = "URL", value_parser = input::value::<Endpoint>)]
-        to: Endpoint,
+        #[arg(long, required_unless_present = "replace", value_name = "URL", value_parser = input::value::<Endpoint>)]
+        to: Option<Endpoint>,
         /// Send the headers in this file, one on each line, such as `Authorization: Bearer KEY`
         #[arg(long, value_name = "FILE", value_parser = input::path())]
         header_file: Option<PathBuf>,
         /// With --replace: remove its headers
         #[arg(long, conflicts_with = "header_file")]
         no_headers: bool,
-        /// Only these apps may call it, comma-separated. By default all may call a new service, and --replace keeps the apps
+        /// The apps that may call it, comma-separated. By default no app may call a new service; checks need no permission
         #[arg(long, value_delimiter = ',', value_name = "APP,…", value_parser = input::value::<AppName>)]
         apps: Vec<AppName>,
-        /// With --replace: let all apps call it again
+        /// Let all apps call it
         #[arg(long, conflicts_with = "apps")]
         all_apps: bool,
-        /// Change an existing service. It keeps its headers and apps, unless a flag changes them
+        /// With --replace: let no app call it
+        #[arg(long, conflicts_with_all = ["apps", "all_apps"])]
+        no_apps: bool,
+        /// Change an existing service. It keeps each setting that you omit
         #[arg(long)]
         replace: bool,
         #[command(flatten)]
@@ -77,30 +80,29 @@ struct Cluster {
 
 /// Runs it. Exit code 1: refused.
 pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
-    let (reply, done) = match command {
-        ServiceCommand::Add { name, to, header_file, no_headers, apps, all_apps, replace, cluster } => {
-            let headers = header_file.as_deref().map(read_headers).transpose()?.unwrap_or_default();
-            let Cluster { admin, connect } = &cluster;
-            let listing: Listing = admin.get(connect, PATH).await?;
-            let former = listing.services.into_iter().find(|listed| listed.name == name.to_string());
-            if former.is_some() && !replace {
-                eprintln!("refused: the service {name} exists: use another name, or --replace");
-                return Ok(NO);
-            }
-            let kept = former.as_ref().filter(|_| header_file.is_none() && !no_headers);
-            let keep_headers =
-                kept.is_some_and(|former| !former.headers.is_empty() || former.error.is_some());
-            let header_names =
-                kept.map_or_else(|| headers.keys().cloned().collect(), |former| former.headers.clone());
-            let apps = allowed_apps(apps, all_apps, former)?;
-            let done = format!(
-                "The service {name} now posts to {}\nHeaders: {}. Apps that may call it: {}.",
-                print::harmless(&to.to_string()),
-                list_or("none", header_names.iter().map(String::as_str)),
-                list_or("all", apps.iter().flatten().map(AppName::as_str))
-            );
-            let service = AddService { url: to, headers, keep_headers, apps };
-            (admin.ask_with(connect, Method::PUT, &format!("{PATH}/{name}"), &service).await?, done)
+    let outcome = match command {
+        ServiceCommand::Add {
+            name,
+            to,
+            header_file,
+            no_headers,
+            apps,
+            all_apps,
+            no_apps,
+            replace,
+            cluster,
+        } => {
+            let headers = header_file.as_deref().map(read_headers).transpose()?;
+            let gives_apps = all_apps || no_apps || !apps.is_empty();
+            let change = ServiceChange {
+                url: to,
+                headers: headers.or_else(|| no_headers.then(BTreeMap::new)),
+                apps: gives_apps.then(|| (!all_apps).then(|| apps.into_iter().collect())),
+                replace,
+                ..ServiceChange::default()
+            };
+            let saved = cluster.admin.post(&cluster.connect, &format!("{PATH}/{name}"), &change).await?;
+            saved.map(|service| describe(&service))
         }
         ServiceCommand::List { json, cluster: Cluster { admin, connect } } => {
             let listing: Listing = admin.get(&connect, PATH).await?;
@@ -112,34 +114,34 @@ pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
             return Ok(FINE);
         }
         ServiceCommand::Remove { name, cluster: Cluster { admin, connect } } => {
-            let reply = admin.ask(&connect, Method::DELETE, &format!("{PATH}/{name}")).await?;
-            (reply, format!("The service {name} is removed."))
+            match admin.ask(&connect, Method::DELETE, &format!("{PATH}/{name}")).await? {
+                AdminReply::Done => Ok(format!("The service {name} is removed.")),
+                AdminReply::Refused(why) => Err(why),
+            }
         }
     };
-    if let AdminReply::Refused(why) = reply {
-        eprintln!("refused: {why}");
-        return Ok(NO);
+    match &outcome {
+        Ok(done) => print::lines(done),
+        Err(why) => eprintln!("refused: {why}"),
     }
-    print::lines(&done);
-    Ok(FINE)
+    Ok(if outcome.is_ok() { FINE } else { NO })
 }
 
-/// The apps that may call a service. `None`: all. Only a flag widens the access of the `former` service of that name.
-fn allowed_apps(
-    named: Vec<AppName>,
-    all_apps: bool,
-    former: Option<Listed>,
-) -> Result<Option<BTreeSet<AppName>>> {
-    if !named.is_empty() {
-        return Ok(Some(named.into_iter().collect()));
+fn describe(service: &Listed) -> String {
+    format!(
+        "The service {} now posts to {}\nHeaders: {}. Apps that may call it: {}.",
+        service.name,
+        print::harmless(&service.url),
+        list_or("none", service.headers.iter().map(String::as_str)),
+        allowed_apps(service)
+    )
+}
+
+fn allowed_apps(service: &Listed) -> String {
+    match &service.apps {
+        Some(apps) => list_or("none", apps.iter().map(AppName::as_str)),
+        None => "all".to_owned(),
     }
-    let Some(former) = former.filter(|_| !all_apps) else { return Ok(None) };
-    ensure!(
-        former.error.is_none(),
-        "the apps of the service {} are unreadable: pass --apps or --all-apps",
-        former.name
-    );
-    Ok(former.apps)
 }
 
 fn list_or<'a>(empty: &str, names: impl Iterator<Item = &'a str>) -> String {
@@ -168,33 +170,9 @@ fn show(Listing { services }: &Listing) {
         return println!("There are no services. `roomkeeper service add` adds one.");
     }
     let mut table = print::table(["NAME", "URL", "HEADERS", "APPS"]);
-    for Listed { name, url, headers, apps, error } in services {
-        let apps = apps.as_ref().map(|apps| list_or("-", apps.iter().map(AppName::as_str)));
+    for service @ Listed { name, url, headers, error, .. } in services {
         let headers = list_or("-", headers.iter().map(String::as_str));
-        table.add_row([
-            name.as_str(),
-            error.as_ref().unwrap_or(url),
-            &headers,
-            apps.as_deref().unwrap_or("all"),
-        ]);
+        table.add_row([name, error.as_ref().unwrap_or(url), &headers, &allowed_apps(service)]);
     }
     print::show(&table);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn replacement_keeps_the_apps_unless_a_flag_changes_them() {
-        let app = |name: &str| name.parse::<AppName>().unwrap();
-        let only = |name: &str| Some(BTreeSet::from([app(name)]));
-        let former = || Some(Listed { apps: only("chat"), ..Listed::default() });
-        assert_eq!(allowed_apps(Vec::new(), false, former()).unwrap(), only("chat"));
-        assert_eq!(allowed_apps(vec![app("quiz")], false, former()).unwrap(), only("quiz"));
-        assert_eq!(allowed_apps(Vec::new(), true, former()).unwrap(), None);
-        assert_eq!(allowed_apps(Vec::new(), false, None).unwrap(), None);
-        let damaged = Listed { error: Some("its record is damaged".to_owned()), ..Listed::default() };
-        assert!(allowed_apps(Vec::new(), false, Some(damaged)).is_err());
-    }
 }

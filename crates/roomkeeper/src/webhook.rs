@@ -10,8 +10,8 @@ use reqwest::Method;
 use roomkeeper_auth::RoomPattern;
 use roomkeeper_types::{Offset, RoomName};
 use roomkeeper_webhooks::{
-    AddWebhook, BatchLimits, Blocker, Endpoint, Incident, Listed, Listing, NotifyOptions, PATH, RotateSecret,
-    Secret, SkipItem, WebhookName,
+    BatchLimits, Blocker, Endpoint, Incident, Listed, Listing, NotifyChange, NotifyOptions, PATH,
+    RotateSecret, Saved, Secret, SkipItem, WebhookChange, WebhookName,
 };
 
 use crate::cli::admin::{AdminArgs, AdminReply};
@@ -37,15 +37,15 @@ enum WebhookCommand {
         #[arg(value_parser = input::value::<WebhookName>)]
         name: WebhookName,
         /// Room patterns, comma-separated, such as 'chat:*'. Private rooms match only patterns that start with ~
-        #[arg(long, required = true, value_delimiter = ',', value_name = "PATTERN,…", value_parser = input::value::<RoomPattern>)]
+        #[arg(long, required_unless_present = "replace", value_delimiter = ',', value_name = "PATTERN,…", value_parser = input::value::<RoomPattern>)]
         rooms: Vec<RoomPattern>,
         /// The receiver, such as https://example.com/hooks. In this command, --cluster names the cluster
-        #[arg(long, value_parser = input::value::<Endpoint>)]
-        url: Endpoint,
+        #[arg(long, required_unless_present = "replace", value_parser = input::value::<Endpoint>)]
+        url: Option<Endpoint>,
         /// Sign with the whsec_ secret in this file instead of a new one
         #[arg(long, value_name = "FILE", value_parser = input::path())]
         secret_file: Option<PathBuf>,
-        /// Change the URL, secret, batch size and notification options of an existing webhook, and keep its undelivered messages
+        /// Change an existing webhook. It keeps its secret, its undelivered messages, and each setting that you omit
         #[arg(long)]
         replace: bool,
         /// Most items in a request [default: no limit]
@@ -119,15 +119,17 @@ struct NotifyArgs {
     /// Leave the messages' data and the room's description out of notifications
     #[arg(long, requires = "notify")]
     no_content: bool,
+    /// With --replace: undo --no-content
+    #[arg(long, requires = "notify", conflicts_with = "no_content")]
+    content: bool,
 }
 
 impl NotifyArgs {
-    fn options(&self) -> Option<NotifyOptions> {
-        let defaults = NotifyOptions::default();
-        self.notify.then(|| NotifyOptions {
-            delay_ms: self.delay.map_or(defaults.delay_ms, millis),
-            repeat_ms: self.repeat.map_or(defaults.repeat_ms, millis),
-            content: !self.no_content,
+    fn change(&self) -> Option<NotifyChange> {
+        self.notify.then(|| NotifyChange {
+            delay_ms: self.delay.map(millis),
+            repeat_ms: self.repeat.map(millis),
+            content: (self.content || self.no_content).then_some(self.content),
         })
     }
 }
@@ -154,32 +156,28 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
             notify,
             cluster: Cluster { admin, connect },
         } => {
-            let secret = secret_file.as_deref().map_or_else(|| Ok(Secret::generate()), read_secret)?;
-            let add = AddWebhook {
-                rooms,
+            let change = WebhookChange {
+                rooms: (!rooms.is_empty()).then_some(rooms),
                 url,
-                secret,
+                secret: secret_file.as_deref().map(read_secret).transpose()?,
+                initial_secret: Some(Secret::generate()),
                 replace,
                 batch: BatchLimits { items: batch_items, bytes: batch_bytes },
-                notify: notify.options(),
+                notify: notify.change(),
             };
-            let reply = admin.ask_with(&connect, Method::PUT, &format!("{PATH}/{name}"), &add).await?;
-            if reply == AdminReply::Done {
-                eprintln!("The webhook {name} now posts to {}", add.url);
-                // Options that the command omits have returned to their defaults.
-                if replace && let Some(options) = add.notify {
-                    eprintln!("It {}.", describe(options));
-                }
-                if secret_file.is_none() {
-                    if replace {
-                        eprintln!(
-                            "warning: any former secret no longer signs. To keep the receiver's secret, repeat this with --secret-file"
-                        );
+            match admin.post(&connect, &format!("{PATH}/{name}"), &change).await? {
+                Ok(Saved { url, notify, uses_initial_secret }) => {
+                    eprintln!("The webhook {name} now posts to {url}");
+                    if replace && let Some(options) = notify {
+                        eprintln!("It {}.", describe(options));
                     }
-                    show_secret(add.secret);
+                    if uses_initial_secret && let Some(secret) = change.initial_secret {
+                        show_secret(secret);
+                    }
+                    AdminReply::Done
                 }
+                Err(why) => AdminReply::Refused(why),
             }
-            reply
         }
         WebhookCommand::List { json, cluster: Cluster { admin, connect } } => {
             let listing: Listing = admin.get(&connect, PATH).await?;
@@ -229,7 +227,7 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
     Ok(NO)
 }
 
-fn millis(time: humantime::Duration) -> u64 {
+pub(crate) fn millis(time: humantime::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::{Extension, Path, State};
 use axum::http::StatusCode;
 use bytes::Bytes;
-use roomkeeper_admin::Method::{Delete, Get, Put};
+use roomkeeper_admin::Method::{Delete, Get, Post, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Node, RecordTable};
@@ -14,7 +14,7 @@ use roomkeeper_types::AppName;
 use serde::{Deserialize, Serialize};
 
 use crate::checks::users_of;
-use crate::definition::{AddService, Definition, ServiceName};
+use crate::definition::{Definition, ServiceChange, ServiceName};
 
 /// The list of services on the admin port. Each service is below it, by name.
 pub const PATH: &str = "/v1/services";
@@ -26,7 +26,7 @@ pub struct Listing {
     pub services: Vec<Listed>,
 }
 
-/// A service without its credentials.
+/// A service without its credentials. Also the response to `POST /v1/services/NAME`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Listed {
     /// Its name.
@@ -42,71 +42,99 @@ pub struct Listed {
     pub error: Option<String>,
 }
 
+impl Listed {
+    fn of(name: String, Definition { url, headers, apps }: Definition) -> Self {
+        Self { name, url: url.to_string(), headers: headers.into_keys().collect(), apps, error: None }
+    }
+}
+
 const LIST: Route = Route::new(Get, PATH, Role::Viewer, "The services, without their credentials.");
-const ADD: Route = Route::new(
-    Put,
+const POST: Route = Route::new(
+    Post,
     "/v1/services/{name}",
     Role::Admin,
-    r#"Takes `{"url", "headers"?, "keep_headers"?, "apps"?}`, and adds or replaces the service."#,
+    r#"Takes `{"url", "headers"?, "apps"?}`, and adds the service. `"apps": null` allows all apps. With `"replace": true`, it changes an existing service, and omitted fields stay."#,
 );
+const PUT: Route =
+    Route::new(Put, "/v1/services/{name}", Role::Admin, "As `POST` with `replace`, with an empty response.");
 const REMOVE: Route =
     Route::new(Delete, "/v1/services/{name}", Role::Admin, "Removes the service, unless a check uses it.");
 
 /// The routes for the admin port.
 pub fn routes(node: Node) -> Routes {
-    Routes::default().route(LIST, list).route(ADD, add).route(REMOVE, remove).with_state(node)
+    Routes::default()
+        .route(LIST, list)
+        .route(POST, post)
+        .route(PUT, put)
+        .route(REMOVE, remove)
+        .with_state(node)
 }
 
 async fn list(State(node): State<Node>) -> Json<Listing> {
-    node.try_catch_up_records().await;
     let records = node.records().borrow().clone();
     let services = records.iter().filter(|((table, _), _)| *table == RecordTable::Services);
-    let services = services.map(|((_, name), record)| {
-        let listed = Listed { name: name.clone(), ..Listed::default() };
-        match Definition::decode(record) {
-            Ok(Definition { url, headers, apps }) => {
-                Listed { url: url.to_string(), headers: headers.into_keys().collect(), apps, ..listed }
-            }
-            Err(why) => Listed { error: Some(why.to_owned()), ..listed },
-        }
+    let services = services.map(|((_, name), record)| match Definition::decode(record) {
+        Ok(definition) => Listed::of(name.clone(), definition),
+        Err(why) => Listed { name: name.clone(), error: Some(why.to_owned()), ..Listed::default() },
     });
     Json(Listing { services: services.collect() })
 }
 
-/// Adds or replaces. Succeeds with a note for the audit log.
-async fn add(
+async fn post(
+    State(node): State<Node>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<(Extension<Note>, Json<Listed>), Refused> {
+    let (note, definition) = save(&node, &name, parse(&body)?).await?;
+    Ok((note, Json(Listed::of(name, definition))))
+}
+
+async fn put(
     State(node): State<Node>,
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
-    check_name(&name)?;
-    let AddService { url, headers, keep_headers, apps } = serde_json::from_slice(&body).map_err(|error| {
+    let (note, _) = save(&node, &name, ServiceChange { replace: true, ..parse(&body)? }).await?;
+    Ok((note, StatusCode::NO_CONTENT))
+}
+
+fn parse(body: &[u8]) -> Result<ServiceChange, Refused> {
+    let change: ServiceChange = serde_json::from_slice(body).map_err(|error| {
         // The parser quotes misplaced strings and unknown fields, which may be credentials.
         let why = error.to_string();
         let expected =
             r#"expected {"url": "https://…", "headers": {"Authorization": "…"}, "apps": ["chat"]}"#;
         Refused::bad_request(if why.contains(['"', '`']) { expected } else { &why })
     })?;
-    if keep_headers && !headers.is_empty() {
+    if change.keep_headers && change.headers.as_ref().is_some_and(|headers| !headers.is_empty()) {
         return Err(Refused::bad_request("expected either headers or keep_headers"));
     }
+    Ok(change)
+}
+
+/// Adds or changes. Succeeds with a note for the audit log.
+async fn save(
+    node: &Node,
+    name: &str,
+    change: ServiceChange,
+) -> Result<(Extension<Note>, Definition), Refused> {
+    check_name(name)?;
     node.catch_up_records().await?;
-    let present = record_of(&node, &name);
-    let headers = match present.as_deref().filter(|_| keep_headers) {
-        Some(record) => {
-            let unreadable =
-                |why| Refused::conflict(format!("{name}: {why}: pass --header-file or --no-headers"));
-            Definition::decode(record).map_err(unreadable)?.headers_for(&url).map_err(Refused::conflict)?
-        }
-        None => headers,
-    };
-    let definition = Definition { url, headers, apps };
-    definition.header_map().map_err(Refused::bad_request)?;
-    if definition.apps.as_ref().is_some_and(BTreeSet::is_empty) {
-        return Err(Refused::bad_request("apps: expected at least one app, or omit the field to allow all"));
+    let present = record_of(node, name);
+    if present.is_some() && !change.replace {
+        return Err(Refused::conflict(format!("the service {name} exists: use another name, or --replace")));
     }
-    set(&node, &name, present, Some(definition.encode())).await?;
-    Ok((Note::new(format!("to {}", definition.url)), StatusCode::NO_CONTENT))
+    let former = match present.as_deref().map(Definition::decode) {
+        Some(Ok(former)) => Some(former),
+        Some(Err(why)) if change.url.is_none() || change.headers.is_none() || change.apps.is_none() => {
+            return Err(Refused::conflict(format!("{name}: {why}: give its URL, headers and apps again")));
+        }
+        Some(Err(_)) | None => None,
+    };
+    let definition = change.apply(former).map_err(Refused::conflict)?;
+    definition.header_map().map_err(Refused::bad_request)?;
+    set(node, name, present, Some(definition.encode())).await?;
+    Ok((Note::new(format!("to {}", definition.url)), definition))
 }
 
 async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<StatusCode, Refused> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use roomkeeper_outbound::Endpoint;
 use roomkeeper_types::AppName;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 const VERSION: u8 = 1;
 const NAME_LEN_MAX: usize = 64;
@@ -17,21 +17,44 @@ const HEADER_BYTES_MAX: usize = 16 << 10;
 /// The node sets these.
 const RESERVED_HEADERS: [&str; 4] = ["connection", "content-length", "idempotency-key", "transfer-encoding"];
 
-/// The body of `PUT /v1/services/NAME`.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AddService {
-    /// As [`Definition::url`].
-    pub url: Endpoint,
+/// The body of `POST` and `PUT /v1/services/NAME`. What it omits stays as it is.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ServiceChange {
+    /// As [`Definition::url`]. A new service needs it.
+    pub url: Option<Endpoint>,
     /// As [`Definition::headers`].
-    #[serde(default)]
-    pub headers: BTreeMap<String, String>,
-    /// Whether an existing service keeps its headers.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub headers: Option<BTreeMap<String, String>>,
+    /// Makes empty `headers` count as omitted.
     pub keep_headers: bool,
-    /// As [`Definition::apps`].
-    #[serde(default)]
-    pub apps: Option<BTreeSet<AppName>>,
+    /// As [`Definition::apps`], so `null` opens the service to all apps. A new service is open to none.
+    #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    pub apps: Option<Option<BTreeSet<AppName>>>,
+    /// Whether an existing service may change.
+    pub replace: bool,
+}
+
+/// Tells `null` from an omitted field.
+fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(field).map(Some)
+}
+
+impl ServiceChange {
+    /// The service after the change. `former` is `None` for a new one.
+    ///
+    /// # Errors
+    /// The change lacks something that it cannot take from `former`.
+    pub fn apply(self, former: Option<Definition>) -> Result<Definition, String> {
+        let url =
+            self.url.or_else(|| Some(former.as_ref()?.url.clone())).ok_or("a new service needs a URL")?;
+        let apps = self.apps.or_else(|| Some(former.as_ref()?.apps.clone())).unwrap_or(Some(BTreeSet::new()));
+        let headers = match (self.headers.filter(|_| !self.keep_headers), former) {
+            (Some(headers), _) => headers,
+            (None, Some(former)) => former.headers_for(&url)?,
+            (None, None) => BTreeMap::new(),
+        };
+        Ok(Definition { url, headers, apps })
+    }
 }
 
 /// A service. Stored as a version byte, then JSON.
@@ -82,10 +105,7 @@ impl Definition {
     }
 
     /// The headers to keep when the URL changes. Their credentials must not reach another host, or lose their encryption.
-    ///
-    /// # Errors
-    /// That would happen.
-    pub fn headers_for(self, url: &Endpoint) -> Result<BTreeMap<String, String>, String> {
+    fn headers_for(self, url: &Endpoint) -> Result<BTreeMap<String, String>, String> {
         let loses_encryption = self.url.0.scheme() == "https" && url.0.scheme() != "https";
         if !self.headers.is_empty() && (self.url.0.host() != url.0.host() || loses_encryption) {
             return Err(format!(

@@ -10,5 +10,5 @@ mod directory;
 mod definition;
 
 pub use admin::{Listed, Listing, PATH, routes};
-pub use definition::{AddService, Definition, ServiceName};
+pub use definition::{Definition, ServiceChange, ServiceName};
 pub use directory::{Directory, HttpService, Signer, forget_removed};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use roomkeeper_apps::{PostError, Response, Service};
-use roomkeeper_services::{Definition, HttpService};
+use roomkeeper_services::{Definition, HttpService, ServiceChange};
 use roomkeeper_types::MessageId;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,6 +16,10 @@ const KEY: MessageId = MessageId([7; 16]);
 
 fn definition(url: &str, headers: &Value) -> Definition {
     serde_json::from_value(json!({ "url": url, "headers": headers })).unwrap()
+}
+
+fn apply(change: Value, former: Option<Definition>) -> Result<Definition, String> {
+    serde_json::from_value::<ServiceChange>(change).unwrap().apply(former)
 }
 
 fn service(address: std::net::SocketAddr) -> HttpService {
@@ -88,12 +92,36 @@ fn bad_headers_are_refused_without_quoting_them() {
 #[test]
 fn kept_headers_reach_no_other_host_and_stay_encrypted() {
     let keeps = |headers: &Value, url: &str| {
-        definition("https://a.example/v1", headers).headers_for(&url.parse().unwrap())
+        apply(json!({ "url": url }), Some(definition("https://a.example/v1", headers))).map(|it| it.headers)
     };
     let key = json!({ "authorization": "hidden" });
     assert_eq!(json!(keeps(&key, "https://a.example:8443/v2").unwrap()), key);
     for url in ["https://b.example/v1", "http://a.example/v1"] {
         assert!(keeps(&key, url).unwrap_err().contains("--header-file"), "{url}");
         assert!(keeps(&json!({}), url).is_ok(), "{url}");
+    }
+}
+
+#[test]
+fn new_service_needs_a_url_and_is_open_to_no_app() {
+    assert!(apply(json!({ "apps": ["chat"] }), None).unwrap_err().contains("needs a URL"));
+    assert_eq!(json!(apply(json!({ "url": "https://a.example/" }), None).unwrap().apps), json!([]));
+}
+
+#[test]
+fn change_keeps_what_it_omits() {
+    let former = json!({ "url": "https://a.example/", "headers": { "key": "hidden" }, "apps": ["chat"] });
+    let after =
+        |change: Value| json!(apply(change, serde_json::from_value(former.clone()).unwrap()).unwrap());
+    assert_eq!(after(json!({ "headers": {}, "keep_headers": true })), former);
+    for (field, value) in [
+        ("url", json!("https://a.example/v2")),
+        ("headers", json!({})),
+        ("apps", json!([])),
+        ("apps", Value::Null),
+    ] {
+        let mut expected = former.clone();
+        expected[field] = value.clone();
+        assert_eq!(after(json!({ field: value })), expected);
     }
 }

@@ -11,13 +11,14 @@ use roomkeeper_admin::Method::{Delete, Get, Post, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Role, RoomPattern};
 use roomkeeper_cluster::{Node, RecordTable};
-use roomkeeper_outbound::{Endpoint, Secret};
+use roomkeeper_outbound::Secret;
 use roomkeeper_owner::audit;
 use roomkeeper_types::{NodeId, Offset, RoomName, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
+use crate::change::WebhookChange;
 use crate::progress::{Incident, Progress};
 use crate::supervisor::records_of;
 use crate::webhook::{BatchLimits, NotifyOptions, Webhook, WebhookName};
@@ -25,30 +26,19 @@ use crate::webhook::{BatchLimits, NotifyOptions, Webhook, WebhookName};
 /// The list of webhooks on the admin port. Each webhook is below it, by name.
 pub const PATH: &str = "/v1/webhooks";
 
-const PATTERNS_MAX: usize = 32;
 /// Longest wait until all nodes run a new webhook, and how often they are asked.
 const START_TIMEOUT: Duration = Duration::from_secs(2);
 const START_POLL: Duration = Duration::from_millis(20);
 
-/// The body of `PUT /v1/webhooks/NAME`.
+/// The response to `POST /v1/webhooks/NAME`: the webhook after the change.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AddWebhook {
-    /// Its rooms.
-    pub rooms: Vec<RoomPattern>,
-    /// The receiver.
-    pub url: Endpoint,
-    /// The caller chooses it, so that a repeated request is harmless and no response contains it.
-    pub secret: Secret,
-    /// Whether an existing webhook gets this URL and secret, and keeps its position.
-    #[serde(default)]
-    pub replace: bool,
-    /// The size of its requests. An existing webhook keeps the limits that are not given.
-    #[serde(default, skip_serializing_if = "BatchLimits::is_unset")]
-    pub batch: BatchLimits,
-    /// Makes it a notifying webhook. An existing webhook cannot change its kind.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+pub struct Saved {
+    /// Its URL without user, password and query.
+    pub url: String,
+    /// Present if it notifies.
     pub notify: Option<NotifyOptions>,
+    /// Whether it signs with [`WebhookChange::initial_secret`].
+    pub uses_initial_secret: bool,
 }
 
 /// The body of `POST /v1/webhooks/NAME/secret`.
@@ -106,12 +96,13 @@ pub struct Listed {
 
 const LIST: Route =
     Route::new(Get, PATH, Role::Viewer, "The webhooks with their lag and errors, without their credentials.");
-const ADD: Route = Route::new(
-    Put,
+const SAVE: Route = Route::new(
+    Post,
     "/v1/webhooks/{name}",
     Role::Admin,
-    r#"Takes `{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}`, and optionally `replace`, `"batch": {"items": 10, "bytes": 8000}` and `"notify": {"delay_ms": 10000, "repeat_ms": 900000, "content": true}`."#,
+    r#"Takes `{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}`, and optionally `"batch": {"items": 10, "bytes": 8000}` and `"notify": {"delay_ms": 10000, "repeat_ms": 900000, "content": true}`. With `"replace": true`, it changes an existing webhook, and omitted fields stay. `initial_secret` is a secret that only a new webhook takes."#,
 );
+const PUT: Route = Route::new(Put, "/v1/webhooks/{name}", Role::Admin, "As `POST`, with an empty response.");
 const REMOVE: Route =
     Route::new(Delete, "/v1/webhooks/{name}", Role::Admin, "Removes the webhook, and drops its backlog.");
 const ROTATE: Route = Route::new(
@@ -130,7 +121,8 @@ const SKIP: Route = Route::new(
 pub(crate) fn routes(node: Node) -> Routes {
     Routes::default()
         .route(LIST, list)
-        .route(ADD, add)
+        .route(SAVE, save)
+        .route(PUT, put)
         .route(REMOVE, remove)
         .route(ROTATE, rotate)
         .route(SKIP, skip)
@@ -167,60 +159,40 @@ async fn list(State(node): State<Node>) -> Json<Listing> {
     Json(listing)
 }
 
-/// Succeeds with a note for the audit log.
-async fn add(
+/// Adds or changes. Succeeds with a note for the audit log.
+async fn save(
     State(node): State<Node>,
     Path(name): Path<String>,
     body: Bytes,
-) -> Result<(Extension<Note>, StatusCode), Refused> {
+) -> Result<(Extension<Note>, Json<Saved>), Refused> {
     let name = check_name(&name)?;
     let example = r#"{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}"#;
-    let AddWebhook { rooms, url, secret, replace, batch, notify } = parse(&body, example)?;
-    if batch.bytes.is_some_and(|bytes| bytes.get() > BatchLimits::BYTES_MAX) {
-        return Err(Refused::bad_request("a batch has at most 1 MiB"));
-    }
-    if let Some(options) = notify {
-        options.check().map_err(Refused::bad_request)?;
-    }
-    if !(1..=PATTERNS_MAX).contains(&rooms.len()) {
-        return Err(Refused::bad_request(format!("rooms: expected 1 to {PATTERNS_MAX} patterns")));
-    }
-    let note = format!("{} to {url}", rooms.iter().map(RoomPattern::as_str).collect::<Vec<_>>().join(","));
+    let change: WebhookChange = parse(&body, example)?;
+    change.validate().map_err(Refused::bad_request)?;
+    let initial_secret = change.initial_secret.clone();
     node.catch_up_records().await?;
     let present = record_of(&node, &name);
-    let mut webhook = match &present {
-        Some(record) => decode(&name, record)?,
-        None => Webhook::new(node.clock().now(), rooms.clone(), url.clone(), secret.clone()),
+    let webhook = match &present {
+        Some(record) => change
+            .apply(&decode(&name, record)?)
+            .map_err(|why| Refused::conflict(format!("the webhook {name} {why}")))?,
+        None => change.create(node.clock().now()).map_err(Refused::bad_request)?,
     };
-    if webhook.rooms != rooms {
-        let fix = "add a second webhook for further rooms, or remove this one first";
-        return Err(Refused::conflict(format!(
-            "the webhook {name} exists with other rooms, which cannot change: {fix}"
-        )));
-    }
-    if present.is_some() && webhook.notify.is_some() != notify.is_some() {
-        let kind = if notify.is_some() { "without" } else { "with" };
-        return Err(Refused::conflict(format!(
-            "the webhook {name} was added {kind} --notify, which cannot change: use another name, or remove it first"
-        )));
-    }
-    let former = webhook.clone();
-    if secret != former.secret {
-        webhook.former_secrets.clear();
-    }
-    webhook.url = url;
-    webhook.secret = secret;
-    webhook.notify = notify;
-    webhook.batch =
-        BatchLimits { items: batch.items.or(former.batch.items), bytes: batch.bytes.or(former.batch.bytes) };
-    if present.is_some() && webhook != former && !replace {
-        let fix = "use another name, or --replace to change its URL and secret";
-        return Err(Refused::conflict(format!("the webhook {name} exists: {fix}")));
-    }
     set(&node, &name, present, Some(webhook.encode())).await?;
     // A node that runs the webhook sends every later item. One that does not answer in time goes by the items' times.
     let _ = timeout(START_TIMEOUT, started(&node, &name)).await;
-    Ok((Note::new(note), StatusCode::NO_CONTENT))
+    let Webhook { rooms, url, secret, notify, .. } = webhook;
+    let note = format!("{} to {url}", rooms.iter().map(RoomPattern::as_str).collect::<Vec<_>>().join(","));
+    let saved = Saved { url: url.to_string(), notify, uses_initial_secret: initial_secret == Some(secret) };
+    Ok((Note::new(note), Json(saved)))
+}
+
+async fn put(
+    node: State<Node>,
+    name: Path<String>,
+    body: Bytes,
+) -> Result<(Extension<Note>, StatusCode), Refused> {
+    save(node, name, body).await.map(|(note, _)| (note, StatusCode::NO_CONTENT))
 }
 
 async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<StatusCode, Refused> {
@@ -311,20 +283,4 @@ async fn progress_of_all(node: &Node) -> Vec<(NodeId, Result<BTreeMap<String, Pr
     let parse = |json: Bytes| serde_json::from_slice(&json).map_err(|error| error.to_string());
     let answers = node.progress_of_all(RecordTable::Webhooks).await;
     answers.into_iter().map(|(node, answer)| (node, answer.and_then(parse))).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn notifying_webhook_needs_times_within_bounds() {
-        let refusal = |json: &str| {
-            format!("{:?}", serde_json::from_str::<NotifyOptions>(json).unwrap().check().unwrap_err())
-        };
-        assert!(NotifyOptions::default().check().is_ok());
-        assert!(refusal(r#"{"delay_ms": 999}"#).contains("delay"));
-        assert!(refusal(r#"{"delay_ms": 86400001}"#).contains("delay"));
-        assert!(refusal(r#"{"repeat_ms": 0}"#).contains("repeat"));
-    }
 }

@@ -21,6 +21,7 @@ mod throttle;
 pub mod notify;
 
 mod batch_size;
+mod change;
 mod progress;
 mod request;
 mod returned;
@@ -35,7 +36,8 @@ use roomkeeper_cluster::Node;
 use roomkeeper_owner::Rooms;
 use tokio_util::sync::CancellationToken;
 
-pub use admin::{AddWebhook, Listed, Listing, PATH, RotateSecret, SkipItem};
+pub use admin::{Listed, Listing, PATH, RotateSecret, Saved, SkipItem};
+pub use change::{NotifyChange, WebhookChange};
 pub use dispatcher::{Dispatcher, Environment, Handle};
 pub use progress::{Blocker, Failures, Incident, Progress};
 pub use roomkeeper_outbound::{Endpoint, Secret};

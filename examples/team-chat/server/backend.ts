@@ -115,7 +115,9 @@ export async function startBackend(program: string, url: string, defaultPort: nu
   try {
     // A cluster before format 5 refuses this first command, and so stays as an earlier version of the chat has left it.
     const webhook = ["--rooms", "team:*", "--url", `${origin}/webhook`, "--notify", "--delay", process.env["CHAT_NOTIFY_DELAY"] ?? "10s"];
-    notifier = await Notifier.start(backend, await roomkeeper("webhook", "add", "team-push", ...webhook, "--replace"));
+    await roomkeeper("webhook", "add", "team-push", ...webhook, "--replace");
+    // This demo stores no secret, so it draws a new one at each start.
+    notifier = await Notifier.start(backend, await roomkeeper("webhook", "rotate", "team-push", "--overlap", "0s"));
     await roomkeeper("app", "deploy", join(ROOT, "app/team.ts"));
     // Earlier versions added this plain webhook. It is removed last, so that an interrupted upgrade is repeated.
     if (/^team-chat /m.test(await roomkeeper("webhook", "list"))) {

@@ -39,7 +39,7 @@ const POLL: Duration = Duration::from_millis(200);
 /// Starts and adds the service, and deploys the app.
 pub(super) async fn install(cluster: &Cluster, recorder: &Recorder) -> Result<Server> {
     let service = service::start(cluster.net().host(), recorder.clone()).await?;
-    cluster.operate(&["service", "add", "chaos", "--to", &service.url]).await?;
+    cluster.operate(&["service", "add", "chaos", "--to", &service.url, "--apps", "bot"]).await?;
     let folder = cluster.aside().join("apps");
     fs::create_dir_all(&folder)?;
     fs::write(folder.join("bot.ts"), APP)?;

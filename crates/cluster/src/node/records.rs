@@ -130,14 +130,6 @@ impl Node {
         Ok(())
     }
 
-    /// Like [`Node::catch_up_records`], for a list from which the command line derives a change. A list must also work without a
-    /// majority, so this gives up after two seconds.
-    pub async fn try_catch_up_records(&self) {
-        if !matches!(timeout(SPREAD, self.catch_up_records()).await, Ok(Ok(()))) {
-            tracing::debug!("a list shows this node's copy of the records, which may be outdated");
-        }
-    }
-
     /// Sets a record to `value` if it has the `expected` value; `None` means absent. Returns whether it has `value` now, so a
     /// repetition succeeds too. Waits up to two seconds for [`Node::records`] to show the outcome.
     ///

@@ -7,7 +7,7 @@ use axum::extract::{Extension, Path, State};
 use axum::http::StatusCode;
 use bytes::Bytes;
 use futures::future::join_all;
-use roomkeeper_admin::Method::{Delete, Get, Put};
+use roomkeeper_admin::Method::{Delete, Get, Post, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Role, RoomPattern};
 use roomkeeper_cluster::{Node, RecordTable, pause};
@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::definition::{
-    CHECKS_MAX, CheckDefinition, CheckName, Definitions, KEY, OnFailure, TABLE, decode, encode, record_of,
+    CHECKS_MAX, CheckChange, CheckDefinition, CheckName, Definitions, KEY, OnFailure, TABLE, decode, encode,
+    record_of,
 };
 
 /// The list of checks on the admin port. Each check is below it, by name.
@@ -58,21 +59,42 @@ pub struct Listed {
     pub error: Option<String>,
 }
 
+/// The response to `POST /v1/checks/NAME`: the check after the change.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Saved {
+    /// As [`CheckDefinition::rooms`].
+    pub rooms: Vec<RoomPattern>,
+    /// As [`CheckDefinition::service`].
+    pub service: String,
+    /// As [`CheckDefinition::timeout_ms`].
+    pub timeout_ms: u64,
+    /// As [`CheckDefinition::on_failure`].
+    pub on_failure: OnFailure,
+    /// Whether it signs with [`CheckChange::initial_secret`].
+    pub uses_initial_secret: bool,
+}
+
 const LIST: Route = Route::new(Get, PATH, Role::Viewer, "The checks, without their secrets.");
-const ADD: Route = Route::new(
-    Put,
+const POST: Route = Route::new(
+    Post,
     "/v1/checks/{name}",
     Role::Admin,
-    r#"Takes `{"rooms", "service", "timeout_ms"?, "on_failure"?, "secret"?}`, and adds or replaces the check."#,
+    r#"Takes `{"rooms", "service", "timeout_ms"?, "on_failure"?, "secret"?}`, and adds the check. With `"replace": true`, it changes an existing check, and omitted fields stay. `initial_secret` is a secret that only a check without one takes."#,
 );
+const PUT: Route =
+    Route::new(Put, "/v1/checks/{name}", Role::Admin, "As `POST` with `replace`, with an empty response.");
 const REMOVE: Route = Route::new(Delete, "/v1/checks/{name}", Role::Admin, "Removes the check.");
 
 pub(super) fn routes(node: Node) -> Routes {
-    Routes::default().route(LIST, list).route(ADD, add).route(REMOVE, remove).with_state(node)
+    Routes::default()
+        .route(LIST, list)
+        .route(POST, post)
+        .route(PUT, put)
+        .route(REMOVE, remove)
+        .with_state(node)
 }
 
 async fn list(State(node): State<Node>) -> Result<Json<Listing>, Refused> {
-    node.try_catch_up_records().await;
     let definitions = decode(record_of(&node).as_deref()).map_err(Refused::conflict)?;
     let paused = pause::is_paused(&node.records().borrow()).then_some(pause::NOTICE);
     let checks = definitions.into_iter().map(|(name, definition)| {
@@ -83,35 +105,57 @@ async fn list(State(node): State<Node>) -> Result<Json<Listing>, Refused> {
     Ok(Json(Listing { checks: checks.collect(), can_sign: true }))
 }
 
-/// Adds or replaces. Succeeds with a note for the audit log.
-async fn add(
+async fn post(
+    State(node): State<Node>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<(Extension<Note>, Json<Saved>), Refused> {
+    save(&node, name, parse(&body)?).await.map(|(note, saved)| (note, Json(saved)))
+}
+
+async fn put(
     State(node): State<Node>,
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
-    name.parse::<CheckName>().map_err(Refused::bad_request)?;
-    let mut definition: CheckDefinition = serde_json::from_slice(&body).map_err(|error| {
+    let (note, _) = save(&node, name, CheckChange { replace: true, ..parse(&body)? }).await?;
+    Ok((note, StatusCode::NO_CONTENT))
+}
+
+fn parse(body: &[u8]) -> Result<CheckChange, Refused> {
+    serde_json::from_slice(body).map_err(|error| {
         // The parser quotes a misplaced value, which may be the secret.
         let why = error.to_string();
         let quotes_secret = why.contains("\"whsec_") || why.contains("`whsec_");
         let why = if quotes_secret { "the secret belongs in the field `secret`" } else { &why };
         Refused::bad_request(format!(r#"{why}; an example is {{"rooms": ["dm:*"], "service": "moderate"}}"#))
-    })?;
-    definition.validate().map_err(Refused::bad_request)?;
+    })
+}
+
+/// Adds or changes. Succeeds with a note for the audit log.
+async fn save(node: &Node, name: String, change: CheckChange) -> Result<(Extension<Note>, Saved), Refused> {
+    name.parse::<CheckName>().map_err(Refused::bad_request)?;
     node.catch_up_records().await?;
-    require_service(&node, &definition.service).map_err(Refused::conflict)?;
-    let note = Note::new(serde_json::json!(CheckDefinition { secret: None, ..definition.clone() }));
-    let present = record_of(&node);
+    let present = record_of(node);
     let mut definitions = decode(present.as_deref()).map_err(Refused::conflict)?;
-    definition.secret = definition.secret.or_else(|| definitions.get(&name)?.secret.clone());
-    definitions.insert(name, definition);
+    let former = definitions.get(&name);
+    if former.is_some() && !change.replace {
+        return Err(Refused::conflict(format!("the check {name} exists: use another name, or --replace")));
+    }
+    let initial_secret = change.initial_secret.clone();
+    let definition = change.apply(former).map_err(Refused::bad_request)?;
+    require_service(node, &definition.service).map_err(Refused::conflict)?;
+    definitions.insert(name, definition.clone());
     if definitions.len() > CHECKS_MAX {
         return Err(Refused::conflict(format!(
             "the cluster has at most {CHECKS_MAX} checks: remove one first"
         )));
     }
-    replace(&node, present, &definitions).await?;
-    Ok((note, StatusCode::NO_CONTENT))
+    replace(node, present, &definitions).await?;
+    let note = Note::new(serde_json::json!(CheckDefinition { secret: None, ..definition.clone() }));
+    let CheckDefinition { rooms, service, timeout_ms, on_failure, secret } = definition;
+    let uses_initial_secret = secret.is_some() && secret == initial_secret;
+    Ok((note, Saved { rooms, service, timeout_ms, on_failure, uses_initial_secret }))
 }
 
 async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<StatusCode, Refused> {

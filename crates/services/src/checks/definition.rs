@@ -28,7 +28,44 @@ const TIMEOUT_MS_MAX: u64 = 60_000;
 /// `accept` and `refuse` must decide before the publish times out, which takes 10 s by default.
 const DECIDING_TIMEOUT_MS_MAX: u64 = 8_000;
 
-/// The body of `PUT /v1/checks/NAME`.
+/// The body of `POST` and `PUT /v1/checks/NAME`. What it omits stays as it is.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct CheckChange {
+    /// As [`CheckDefinition::rooms`]. A new check needs them.
+    pub rooms: Option<Vec<RoomPattern>>,
+    /// As [`CheckDefinition::service`]. A new check needs it.
+    pub service: Option<String>,
+    /// As [`CheckDefinition::timeout_ms`].
+    pub timeout_ms: Option<u64>,
+    /// As [`CheckDefinition::on_failure`].
+    pub on_failure: Option<OnFailure>,
+    /// As [`CheckDefinition::secret`].
+    pub secret: Option<Secret>,
+    /// The secret for a check that has none yet.
+    pub initial_secret: Option<Secret>,
+    /// Whether an existing check may change.
+    pub replace: bool,
+}
+
+impl CheckChange {
+    /// The check after the change. `former` is `None` for a new one.
+    pub(super) fn apply(self, former: Option<&CheckDefinition>) -> Result<CheckDefinition, String> {
+        let definition = CheckDefinition {
+            rooms: self.rooms.or_else(|| Some(former?.rooms.clone())).ok_or("a new check needs rooms")?,
+            service: self
+                .service
+                .or_else(|| Some(former?.service.clone()))
+                .ok_or("a new check needs a service")?,
+            timeout_ms: self.timeout_ms.or_else(|| Some(former?.timeout_ms)).unwrap_or(TIMEOUT_MS_DEFAULT),
+            on_failure: self.on_failure.or_else(|| Some(former?.on_failure)).unwrap_or_default(),
+            secret: self.secret.or_else(|| former?.secret.clone()).or(self.initial_secret),
+        };
+        definition.validate().map(|()| definition)
+    }
+}
+
+/// A check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CheckDefinition {
@@ -42,7 +79,7 @@ pub struct CheckDefinition {
     /// What a failed request means.
     #[serde(default)]
     pub on_failure: OnFailure,
-    /// Signs the requests. A replacement without one keeps the present secret.
+    /// Signs the requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<Secret>,
 }
@@ -60,7 +97,7 @@ impl CheckDefinition {
             .any(|pattern| pattern.as_str().starts_with('~') == is_private && pattern.matches(room))
     }
 
-    pub(super) fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         if !(1..=PATTERNS_MAX).contains(&self.rooms.len()) {
             return Err(format!("rooms: expected 1 to {PATTERNS_MAX} patterns"));
         }
@@ -172,6 +209,28 @@ mod tests {
 
     fn definition(json: Value) -> CheckDefinition {
         serde_json::from_value(json).unwrap()
+    }
+
+    #[test]
+    fn change_keeps_what_it_omits() {
+        let [secret, other] = ["A", "B"].map(|digit| format!("whsec_{}", digit.repeat(32)));
+        let former = json!({ "rooms": ["a"], "service": "s", "timeout_ms": 5, "on_failure": "refuse", "secret": secret });
+        let after = |change: Value| {
+            let change: CheckChange = serde_json::from_value(change).unwrap();
+            json!(change.apply(Some(&definition(former.clone()))).unwrap())
+        };
+        assert_eq!(after(json!({ "initial_secret": other })), former);
+        for (field, value) in [
+            ("rooms", json!(["b"])),
+            ("service", json!("t")),
+            ("timeout_ms", json!(6)),
+            ("on_failure", json!("retry")),
+            ("secret", json!(other)),
+        ] {
+            let mut expected = former.clone();
+            expected[field] = value.clone();
+            assert_eq!(after(json!({ field: value })), expected);
+        }
     }
 
     #[test]

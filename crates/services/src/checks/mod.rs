@@ -9,9 +9,9 @@ mod metrics;
 mod service_check;
 mod wire;
 
-pub use admin::{Listed, Listing, PATH};
+pub use admin::{Listed, Listing, PATH, Saved};
 pub(crate) use definition::users_of;
-pub use definition::{CheckDefinition, CheckName, OnFailure};
+pub use definition::{CheckChange, CheckDefinition, CheckName, OnFailure};
 pub use follower::start;
 pub use metrics::CheckMetrics;
 pub use service_check::ServiceCheck;
