@@ -210,6 +210,46 @@ async fn nodes_that_share_a_schedule_keep_the_newest_backups_and_go_on_when_one_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn schedule_deletes_the_backups_of_the_former_cluster_but_not_of_an_unrelated_one() {
+    let scratch = Scratch::new().unwrap();
+    let place = scratch.path().to_str().unwrap();
+    let mut backups = Vec::new();
+    for _ in ["unrelated", "former"] {
+        let cluster = Cluster::start(1).await.unwrap();
+        let said = run(&cluster, &["backup", "create", place]).await;
+        backups.push(said.split(' ').nth(2).unwrap().to_owned());
+    }
+    let settings = [
+        ("ROOMKEEPER_BACKUP_PLACE", place),
+        ("ROOMKEEPER_BACKUP_EVERY", "1s"),
+        ("ROOMKEEPER_BACKUP_KEEP", "2"),
+    ];
+    let flags = ["--restore", place, "--backup", &backups[1]];
+    let _restored = Cluster::start_restored_with(Setup::plain(1), &flags, &settings).await.unwrap();
+    let exists = |id: &str| scratch.path().join("backups").join(id).exists();
+    until("the former cluster's backup is gone", async || !exists(&backups[1])).await;
+    assert!(exists(&backups[0]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_is_degraded_while_its_schedule_fails() {
+    let scratch = Scratch::new().unwrap();
+    let obstacle = scratch.path().join("file");
+    std::fs::write(&obstacle, "").unwrap();
+    let place = obstacle.join("place");
+    let settings = [("ROOMKEEPER_BACKUP_PLACE", place.to_str().unwrap()), ("ROOMKEEPER_BACKUP_EVERY", "1s")];
+    let cluster = Cluster::start_with_settings(Setup::plain(1), &settings).await.unwrap();
+    let status = async || cluster.roomkeeper(&["status"]).await.unwrap();
+    until("the failure", async || {
+        let (code, said) = status().await;
+        code == 1 && said.contains("degraded") && said.contains("its scheduled backups fail")
+    })
+    .await;
+    std::fs::remove_file(&obstacle).unwrap();
+    until("the recovery", async || status().await.0 == 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_room_is_restored_into_its_running_cluster_and_its_export_is_imported() {
     let (cluster, scratch) = (Cluster::start(3).await.unwrap(), Scratch::new().unwrap());
     let [place, file] = ["backups", "chat.jsonl"].map(|name| scratch.path().join(name).display().to_string());

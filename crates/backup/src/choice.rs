@@ -9,7 +9,7 @@ use crate::store::{BackupId, Manifest, Repository};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Origin {
     pub(crate) cluster: ClusterId,
-    time: Timestamp,
+    pub(crate) time: Timestamp,
 }
 
 impl Origin {
@@ -59,17 +59,10 @@ impl Repository {
 
     /// Whether restores are known to connect the cluster of each backup with that of the next one.
     async fn are_related(&self, backups: &[&(BackupId, Manifest)]) -> Result<bool, Error> {
-        let mut previous = None;
-        for (_, manifest) in backups {
-            let removals = match Box::pin(self.removals(manifest)).await {
-                Ok(removals) => removals,
-                Err(Error::Damaged { .. }) => return Ok(false),
-                Err(error) => return Err(error),
-            };
-            if previous.as_ref().is_some_and(|previous| !removals.is_related_to(previous)) {
+        for pair in backups.windows(2) {
+            if !self.is_related(&pair[0].1, &pair[1].1).await? {
                 return Ok(false);
             }
-            previous = Some(removals);
         }
         Ok(true)
     }

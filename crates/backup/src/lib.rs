@@ -13,6 +13,7 @@ mod files_test;
 mod newer;
 mod prune;
 mod restore;
+mod retention;
 mod room;
 mod schedule;
 mod settle;

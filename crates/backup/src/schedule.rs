@@ -20,6 +20,7 @@ use crate::error::{Error, blocking};
 use crate::file_check::{CurrentFileStore, FileCheck, Verdict};
 use crate::node::Service;
 use crate::prune::Selection;
+use crate::retention::Retention;
 use crate::store::{BackupId, Lock, Manifest, Repository};
 
 /// Longest pause after a failure, or between two looks at the place.
@@ -81,7 +82,7 @@ pub struct Schedule {
     pub open: Arc<dyn Fn() -> Result<Repository, Error> + Send + Sync>,
     /// The age of the newest backup at which the next one is due.
     pub every: Duration,
-    /// How many stay.
+    /// For how many intervals a backup stays.
     pub keep: NonZeroUsize,
 }
 
@@ -229,7 +230,10 @@ impl Runner {
 
     async fn prune_if_due(&mut self, repository: &Repository, lock: &Lock<'_>) -> Result<(), Error> {
         if self.is_prune_due {
-            let selection = Selection { keep: Some(self.schedule.keep), delete: Vec::new() };
+            let Schedule { every, keep, .. } = self.schedule;
+            let retention = Retention { cluster: self.node.identity().cluster, every, keep };
+            let delete = lock.during(&self.stop, repository.outdated(retention)).await?;
+            let selection = Selection { keep: None, delete };
             lock.during(&self.stop, repository.prune_locked(lock, &selection)).await?;
             self.is_prune_due = false;
             self.job(JobKind::Prune).succeed();

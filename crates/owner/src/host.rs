@@ -73,9 +73,9 @@ pub trait Host: Send + Sync + 'static {
         false
     }
 
-    /// Why this node cannot reach the files in S3, if it cannot.
-    fn file_place_error(&self) -> Option<String> {
-        None
+    /// The failures of this node's jobs that make the cluster degraded.
+    fn job_warnings(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// The load and size of each shard whose owner is alive.
@@ -345,8 +345,17 @@ impl Host for cluster::Node {
         disk.free < disk.reserve
     }
 
-    fn file_place_error(&self) -> Option<String> {
-        self.jobs().statuses().into_iter().find(|job| job.kind == JobKind::FilePlace)?.error
+    fn job_warnings(&self) -> Vec<String> {
+        let warnings = self.jobs().statuses().into_iter().filter_map(|job| {
+            let consequence = match job.kind {
+                JobKind::FilePlace => "cannot reach the files in S3",
+                JobKind::Backup => "its scheduled backups fail",
+                JobKind::Prune => "cannot delete old backups",
+                _ => return None,
+            };
+            Some(format!("{consequence}: {}", job.error?))
+        });
+        warnings.collect()
     }
 
     fn shard_usage(&self) -> Vec<cluster::ShardUsage> {

@@ -189,15 +189,15 @@ fn authority_is_created_in_a_new_folder() {
 
 #[test]
 #[ignore = "needs root"]
-fn user_of_the_service_owns_only_its_data_and_certificates() {
+fn user_of_the_service_owns_only_its_data_certificates_and_backups() {
     let machine = Machine::new();
-    machine.init("--user nobody");
+    machine.init("--user nobody --backup-place saved");
     let user = nix::unistd::User::from_name("nobody").unwrap().unwrap();
     let (uid, gid) = (user.uid.as_raw(), user.gid.as_raw());
     for (names, expected) in [
         ("roomkeeper.toml ca.key", (0, gid, 0o640)),
         ("token.key profile.toml", (0, 0, 0o600)),
-        ("certificates data", (uid, gid, 0o700)),
+        ("certificates data ../saved/backups ../saved/packs ../saved/locks", (uid, gid, 0o700)),
         ("certificates/node.crt certificates/node.key data/bootstrap", (uid, gid, 0o600)),
     ] {
         for name in names.split(' ') {

@@ -49,6 +49,9 @@ impl fmt::Display for Place {
 }
 
 impl Place {
+    /// The folders that backups and prunes write in a [`Place::Folder`].
+    pub const SUBFOLDERS: [&str; 3] = [BACKUPS, PACKS, LOCKS];
+
     /// Creates a folder that is missing. Only its owner may read the backups: they contain the cluster's keys.
     ///
     /// # Errors
@@ -56,7 +59,7 @@ impl Place {
     pub fn prepare(&self) -> Result<(), Error> {
         let Self::Folder(folder) = self else { return Ok(()) };
         let create = |name: &&str| DirBuilder::new().recursive(true).mode(0o700).create(folder.join(name));
-        [BACKUPS, PACKS, LOCKS].iter().try_for_each(create).map_err(|error| self.failed("create", error))
+        Self::SUBFOLDERS.iter().try_for_each(create).map_err(|error| self.failed("create", error))
     }
 
     /// Opens the place. S3 is reached with `http`.

@@ -95,9 +95,7 @@ pub(crate) async fn map_for_clients(
 fn ongoing_failures(edge: &Edge) -> Vec<String> {
     let recent = edge.rooms.metrics().failures.recent();
     let requests = recent.iter().filter(|failed| failed.is_ongoing).take(FAILURES_SHOWN);
-    let files =
-        edge.rooms.host().file_place_error().map(|why| format!("cannot reach the files in S3: {why}"));
-    requests.map(ToString::to_string).chain(files).collect()
+    requests.map(ToString::to_string).chain(edge.rooms.host().job_warnings()).collect()
 }
 
 /// Relays a `GET` to the node that `?node=` names.

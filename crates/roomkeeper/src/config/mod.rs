@@ -295,7 +295,7 @@ settings! {
         place: Option<String>,
         /// Interval between scheduled backups.
         every: Time = Duration::from_secs(24 * 3_600).into(),
-        /// Number of backups of each cluster that stay in backup.place. Older ones are deleted after each scheduled backup.
+        /// Number of intervals for which a backup stays in backup.place. Older ones are deleted after each scheduled backup.
         keep: usize = 7,
         /// File with the key that encrypts scheduled backups and decrypts a restored one, from `openssl rand -hex 32`; unset: no
         /// encryption.

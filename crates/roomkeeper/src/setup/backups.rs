@@ -44,15 +44,13 @@ pub(super) fn absolute(place: Place) -> Result<Place> {
 pub(super) fn schedule(settings: &mut Table, place: Option<Place>) -> Result<()> {
     let Some(place) = place.map(absolute).transpose()? else { return Ok(()) };
     let needs = match place {
-        Place::Folder(_) => {
-            "Each node's user must be able to write there; under systemd, add the folder to ReadWritePaths"
-        }
+        Place::Folder(_) => "",
         Place::S3 { .. } => {
-            "Each node needs the AWS_… variables; under systemd, put them into /etc/roomkeeper/secret.env"
+            " Each node needs the AWS_… variables; under systemd, put them into /etc/roomkeeper/secret.env."
         }
     };
     set(settings, "backup.place", place.to_string().into())?;
-    eprintln!("note: backups go to {place}. {needs}. `roomkeeper doctor` checks it.");
+    eprintln!("note: backups go to {place}.{needs} `roomkeeper status` shows whether they succeed.");
     Ok(())
 }
 

@@ -286,7 +286,7 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
     set(&mut settings, "cluster.join", seeds.into())?;
     if let Some(place) = settings.get("backup").and_then(|backup| backup.get("place")) {
         eprintln!(
-            "note: this node schedules backups to {place} too. Give its service access to that place; `roomkeeper doctor` checks it."
+            "note: this node schedules backups to {place} too. `roomkeeper status` shows whether they succeed."
         );
     }
     machine.write(

@@ -2,6 +2,7 @@
 //!
 //! Every node gets the authority's key, so that any of them can admit a machine and renew certificates (decision 14).
 
+mod backup_folder;
 mod backup_key;
 mod backups;
 mod folder;

@@ -7,13 +7,18 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use roomkeeper_backup::Place;
 use roomkeeper_cluster::has_identity;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
-use super::folder::CONFIG;
+use super::backup_folder;
+use super::folder::{CONFIG, Folder};
 use super::machine::Machine;
+use crate::cli::backups::place;
+use crate::cli::profile::SETUP_DIR;
 use crate::cli::trouble::{FINE, NO};
+use crate::config::load;
 
 const UNIT: &str = "roomkeeper";
 /// A node tries to join for a minute.
@@ -43,6 +48,10 @@ impl StartArgs {
                 .exec();
             return Err(error).context("cannot run `roomkeeper serve`");
         }
+        // The node is set up by now, and serves rooms without backups too.
+        if let Err(error) = permit_backups(&machine.folder).await {
+            eprintln!("warning: the node may be unable to write its backups: {error:#}");
+        }
         if self.no_start || !is_served_by_unit(&config).await {
             let user = machine.folder.user().map(|name| format!(" as the user {name}")).unwrap_or_default();
             println!("Start the node{user}, or its service: roomkeeper serve --config {}", quoted(&config));
@@ -59,6 +68,21 @@ impl StartArgs {
             }
         }
     }
+}
+
+/// Lets the node write its scheduled backups, if they go to a folder.
+async fn permit_backups(setup: &Folder) -> Result<()> {
+    let config = setup.path(CONFIG);
+    let scheduled = load(Some(&config), [], Vec::new())?.backup.place;
+    let Some(Ok(Place::Folder(folder))) = scheduled.as_deref().map(place) else { return Ok(()) };
+    if setup.user().is_some() {
+        backup_folder::give_to_node(&folder, setup)?;
+    }
+    if setup.dir() == Path::new(SETUP_DIR) && is_served_by_unit(&config).await {
+        backup_folder::open_to_unit(&folder)?;
+        systemctl(&["daemon-reload"]).await?;
+    }
+    Ok(())
 }
 
 /// Makes a running node read its configuration again, or says how.
