@@ -232,6 +232,20 @@ async fn schedule_deletes_the_backups_of_the_former_cluster_but_not_of_an_unrela
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_node_makes_a_plain_copy_if_one_has_a_key() {
+    let (mut cluster, scratch) = (Cluster::start(3).await.unwrap(), Scratch::new().unwrap());
+    let (place, key) = (scratch.path().to_str().unwrap(), "tests/backups/1.key");
+    cluster.stop(2).await.unwrap();
+    cluster.start_unready_with(2, &[("ROOMKEEPER_BACKUP_KEY_FILE", key)]).unwrap();
+    cluster.wait_whole().await.unwrap();
+    let admin = format!("--admin={}", cluster.addresses(0).admin);
+    let (code, said) = cluster.roomkeeper(&["backup", "create", place, &admin]).await.unwrap();
+    assert!(code != 0 && said.contains("makes no plain copy"), "{said}");
+    assert_eq!(std::fs::read_dir(scratch.path().join("packs")).unwrap().count(), 0);
+    run(&cluster, &["backup", "create", place, &admin, "--key-file", key]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_is_degraded_while_its_schedule_fails() {
     let scratch = Scratch::new().unwrap();
     let obstacle = scratch.path().join("file");

@@ -188,11 +188,16 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     async fn all(&self, previous: Option<&Manifest>) -> Result<Manifest, Error> {
-        let Cut { cluster, format, time, ref views, .. } = *self.cut;
+        let Cut { cluster, format, time, ref views, needs_key, .. } = *self.cut;
         if format > NEWEST_FORMAT {
             return Err(Error::Cluster(format!(
                 "it has format {format}: use the release that its nodes run"
             )));
+        }
+        if needs_key && !self.repository.has_key() {
+            let why = "this cluster encrypts its backups, so it makes no plain copy: name a key with --key-file, or with \
+                       backup.key_file in a node's settings";
+            return Err(Error::Input(why.to_owned()));
         }
         let mut previous = previous.into_iter().flat_map(Manifest::parts);
         let copies: Vec<_> = views.iter().map(|view| self.group(*view, previous.next())).collect();

@@ -35,6 +35,9 @@ pub struct Cut {
     pub(crate) time: Timestamp,
     /// The shards in order, then meta.
     pub(crate) views: Vec<Viewed>,
+    /// Whether a node has a key for backups, so that no plain copy may be made.
+    #[serde(default)]
+    pub(crate) needs_key: bool,
 }
 
 /// One view of a cut.

@@ -99,7 +99,9 @@ impl Source for Fake {
         let view = |group| Viewed { group, node: NodeId(1), at: LogPosition::default() };
         let views = vec![view(Group::Shard(ShardId(0))), view(Group::Meta)];
         let time = self.time;
-        Box::pin(async move { Ok(Cut { id: 1, cluster: self.cluster, format: NEWEST_FORMAT, time, views }) })
+        Box::pin(async move {
+            Ok(Cut { id: 1, cluster: self.cluster, format: NEWEST_FORMAT, time, views, needs_key: false })
+        })
     }
 
     fn relay(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {

@@ -154,6 +154,7 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             config.centrifuge()?;
             config.place_setting()?;
             config.check_log_levels()?;
+            config.check_backup_encryption()?;
             if let Some(file) = &config.backup.key_file {
                 roomkeeper_backup::Key::read(file)
                     .map_err(|error| ConfigError(format!("backup: {error}")))?;
@@ -379,7 +380,8 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let mut registry = metrics::registry(node.clone());
     crate::allocator::register(&mut registry);
     gateway.register_metrics(&mut registry);
-    let (backups, backup_metrics) = (Service::new(node.clone()), BackupMetrics::default());
+    let has_backup_key = config.backup.key_file.is_some();
+    let (backups, backup_metrics) = (Service::new(node.clone(), has_backup_key), BackupMetrics::default());
     backup_metrics.register(&mut registry);
     let rooms = gateway.rooms();
     rooms.searches().configure(SearchConfig {
@@ -395,7 +397,6 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
             (identity.cluster, identity.node),
         ));
     }
-    let has_backup_key = config.backup.key_file.is_some();
     let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone(), has_backup_key);
     tokio::spawn(stop.clone().run_until_cancelled_owned(roomkeeper_services::forget_removed(node.clone())));
     let checks = roomkeeper_services::checks::start(

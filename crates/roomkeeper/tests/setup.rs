@@ -51,6 +51,15 @@ impl Machine {
         said.split_whitespace().find(|word| word.starts_with("rk1.")).unwrap().to_owned()
     }
 
+    fn settings(&self, dir: &str) -> toml::Table {
+        fs::read_to_string(self.path(dir).join("roomkeeper.toml")).unwrap().parse().unwrap()
+    }
+
+    /// The text of the key that the set-up in `dir` names for backups.
+    fn backup_key(&self, dir: &str) -> Option<String> {
+        Some(fs::read_to_string(self.settings(dir).get("backup")?.get("key_file")?.as_str()?).unwrap())
+    }
+
     /// Runs the single node in `dir` until it has written a backup to the folder `saved`.
     fn back_up(&self, dir: &str, flags: &str) {
         self.succeeds(&format!(
@@ -377,30 +386,77 @@ fn only_a_successful_restore_installs_its_backup_key() {
     let (_, said) = machine.run(&with_key("wrong.key"));
     assert!(said.contains("another key") && !machine.path("etc/backup.key").exists(), "{said}");
     machine.succeeds(&with_key("my.key"));
-    let settings: toml::Table =
-        fs::read_to_string(machine.path("etc/roomkeeper.toml")).unwrap().parse().unwrap();
-    assert_eq!(fs::read_to_string(settings["backup"]["key_file"].as_str().unwrap()).unwrap(), key);
+    assert_eq!(machine.backup_key("etc").as_ref(), Some(&key));
 
     fs::remove_dir_all(machine.path("etc/data")).unwrap();
     machine.refuses(&with_key("wrong.key"), "does not hold this key");
-    let said = machine.succeeds(&format!("{init} --dir plain --key-file my.key"));
-    assert!(said.lines().last().unwrap().contains("NEW BACKUPS WILL NOT BE"), "{said}");
+    machine.refuses(&format!("{init} --no-encryption"), "unset backup.key_file there");
 }
 
 #[test]
-fn restore_with_a_key_warns_if_new_backups_get_none() {
-    for (flags, is_warned) in [
-        ("--key-file old.key --backup-place saved", true),
-        ("--key-file old.key --backup-place saved --backup-key-file old.key", false),
-        ("--backup-place saved", false),
-    ] {
-        let machine = Machine::new();
-        fs::write(machine.path("old.key"), "0f".repeat(32)).unwrap();
-        // The set-up is written before the backup is read.
-        let (_, said) = machine.run(&format!("roomkeeper init $HOST --restore nowhere {flags}"));
-        assert!(said.contains("nothing was restored"), "{flags}: {said}");
-        assert_eq!(said.contains("NEW BACKUPS WILL NOT BE"), is_warned, "{flags}: {said}");
+fn restore_keeps_the_key_that_opened_the_backup_unless_it_is_declined() {
+    let machine = Machine::new();
+    let key = "0f".repeat(32) + "\n";
+    fs::write(machine.path("my.key"), &key).unwrap();
+    machine.init("--dir old --nodes 1");
+    machine.back_up("old", "--key-file my.key");
+    let init = "roomkeeper init $HOST --restore saved --backup-place new";
+    machine.succeeds(&format!("{init} --dir flag --key-file my.key"));
+    machine.succeeds(&format!("ROOMKEEPER_BACKUP_KEY_FILE=my.key {init} --dir variable"));
+    machine.succeeds(&format!("{init} --dir plain --key-file my.key --no-encryption"));
+    assert_eq!(
+        ["flag", "variable", "plain"].map(|dir| machine.backup_key(dir)),
+        [Some(key.clone()), Some(key), None]
+    );
+
+    machine.init("--dir served --backup-place new");
+    let serve = "roomkeeper serve --config served/roomkeeper.toml --bootstrap";
+    let (code, said) = machine.run(&format!("{serve} --restore nowhere --key-file my.key"));
+    assert!(code != 0 && said.contains("this node's would not be"), "{said}");
+}
+
+#[test]
+fn restore_keeps_the_settings_and_files_of_the_saved_setup() {
+    let machine = Machine::new();
+    let key = "0f".repeat(32) + "\n";
+    fs::write(machine.path("my.key"), &key).unwrap();
+    machine.init("--dir old --nodes 1 --zone a --backup-place daily --backup-key-file my.key");
+    machine.back_up("old", "--key-file my.key");
+    let secret = "s".repeat(32);
+    fs::write(machine.path("old/partner.key"), &secret).unwrap();
+    let mut old = machine.settings("old");
+    let partner = format!("partner HS256 file:{}", machine.path("old/partner.key").display());
+    old["auth"]["keys"].as_array_mut().unwrap().push(partner.into());
+    old.insert("gateway".to_owned(), toml::toml! { granted_rooms = ["group:*"] }.into());
+    fs::write(machine.path("old/roomkeeper.toml"), old.to_string()).unwrap();
+    fs::rename(machine.path("old"), machine.path("copy")).unwrap();
+
+    let init = "roomkeeper init $HOST --keys copy --restore saved";
+    assert!(machine.succeeds(init).contains("are not kept: zone\n"));
+    let new = machine.settings("etc");
+    assert_eq!((&new["gateway"], &new["backup"]["place"]), (&old["gateway"], &old["backup"]["place"]));
+    assert_eq!(machine.backup_key("etc"), Some(key));
+    let partner = new["auth"]["keys"][1].as_str().unwrap().strip_prefix("partner HS256 file:").unwrap();
+    assert_eq!(fs::read_to_string(partner).unwrap(), secret);
+
+    machine.succeeds(&format!("{init} --dir drill --drill"));
+    assert_eq!(machine.settings("drill")["backup"].get("place"), None);
+    fs::remove_file(machine.path("copy/backup.key")).unwrap();
+    machine.refuses(&format!("{init} --dir keyless"), "lacks their key");
+}
+
+#[test]
+fn schedule_to_s3_needs_a_key_unless_it_is_declined() {
+    let machine = Machine::new();
+    fs::write(machine.path("my.key"), "0f".repeat(32)).unwrap();
+    let init = "roomkeeper init $HOST --backup-place s3://bucket";
+    machine.refuses(init, "--no-encryption");
+    for (dir, flags) in [("encrypted", "--backup-key-file my.key"), ("plain", "--no-encryption")] {
+        machine.succeeds(&format!("{init} --dir {dir} {flags}"));
+        machine.succeeds(&format!("roomkeeper config check --config {dir}/roomkeeper.toml"));
     }
+    let (code, said) = machine.run("ROOMKEEPER_BACKUP_PLACE=s3://bucket roomkeeper config check");
+    assert!(code == 3 && said.contains("need a key"), "{said}");
 }
 
 #[test]

@@ -61,11 +61,11 @@ async fn backup_of_version_1_is_restored_and_backed_up_again() {
     let place = place.to_str().unwrap();
     let status = run(&cluster, &["status"]).await;
     assert!(status.contains("Backup:  none is known") && status.contains("healthy: 1 of 1"), "{status}");
-    run(&cluster, &["backup", "create", place]).await;
+    run(&cluster, &["backup", "create", place, "--key-file", key[0].1]).await;
     let status = run(&cluster, &["status"]).await;
     assert!(status.contains("the newest verified one is") && !status.contains("backup create"), "{status}");
     drop(cluster);
-    check_contents(&Cluster::start_restored(Setup::plain(1), place, &[]).await.unwrap(), &scratch).await;
+    check_contents(&Cluster::start_restored(Setup::plain(1), place, &key).await.unwrap(), &scratch).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -12,12 +12,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::future::try_join_all;
-use roomkeeper_cluster::Route;
+use futures::future::{join, try_join_all};
+use roomkeeper_cluster::{RecordTable, Route};
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{PAUSE_MAX, Service};
+use super::{HAS_KEY, PAUSE_MAX, Service};
 use crate::protocol::{Answer, Cut, Request, Step, UNEXPECTED, Viewed, notify};
 
 /// No further attempt starts after this long. A failover is over by then, and the command line still waits for the answer.
@@ -31,6 +31,17 @@ impl Service {
     /// # Errors
     /// Why the last attempt failed.
     pub async fn cut(&self) -> Result<Cut, String> {
+        let (cut, needs_key) = join(self.take_views(), self.has_node_with_key()).await;
+        Ok(Cut { needs_key, ..cut? })
+    }
+
+    /// The node that an operator asks may not be one of those that schedule backups.
+    async fn has_node_with_key(&self) -> bool {
+        let answers = self.node.progress_of_all(RecordTable::Backups).await;
+        self.has_key || answers.iter().any(|(_, answer)| answer.as_deref() == Ok(HAS_KEY))
+    }
+
+    async fn take_views(&self) -> Result<Cut, String> {
         let begun = Instant::now();
         loop {
             let (id, mut asked) = (rand::random(), BTreeSet::new());
@@ -65,7 +76,14 @@ impl Service {
             views.extend(viewed);
         }
         views.sort_by_key(|viewed| viewed.group);
-        Ok(Cut { id: cut, cluster: self.node.identity().cluster, format: self.node.format(), time, views })
+        Ok(Cut {
+            id: cut,
+            cluster: self.node.identity().cluster,
+            format: self.node.format(),
+            time,
+            views,
+            needs_key: false,
+        })
     }
 
     fn owners(&self) -> Result<BTreeMap<NodeId, Vec<ShardId>>, String> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, try_join_all};
 use parking_lot::Mutex;
-use roomkeeper_cluster::{BackupHandler, Node, OutboxPause, Ownership, ReplicaStore, Route};
+use roomkeeper_cluster::{BackupHandler, Node, OutboxPause, Ownership, RecordTable, ReplicaStore, Route};
 use roomkeeper_consensus::applied_position;
 use roomkeeper_storage::View;
 use roomkeeper_types::ShardId;
@@ -29,11 +29,15 @@ const CUTS_MAX: usize = 4;
 /// Longest wait for another node's answer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// What a node with a key for backups reports as its progress with [`RecordTable::Backups`].
+const HAS_KEY: &[u8] = b"key";
+
 const DROPPED: &str = "the node has dropped this backup's views: it restarted, or the backup stalled";
 
 /// A node's part in backups.
 pub struct Service {
     node: Node,
+    has_key: bool,
     cuts: Mutex<HashMap<u64, Arc<Mutex<Held>>>>,
 }
 
@@ -48,10 +52,13 @@ struct Held {
 }
 
 impl Service {
-    /// Answers other nodes until it is dropped.
+    /// Answers other nodes until it is dropped. If the node `has_key` for backups, all backups of its cluster need one.
     #[must_use]
-    pub fn new(node: Node) -> Arc<Self> {
-        let service = Arc::new(Self { node, cuts: Mutex::default() });
+    pub fn new(node: Node, has_key: bool) -> Arc<Self> {
+        node.serve_progress(RecordTable::Backups, move || {
+            Bytes::from_static(if has_key { HAS_KEY } else { b"" })
+        });
+        let service = Arc::new(Self { node, has_key, cuts: Mutex::default() });
         service.node.serve_backups(Arc::<Self>::downgrade(&service));
         service
     }

@@ -110,6 +110,10 @@ impl Repository {
         &self.name
     }
 
+    pub(crate) fn has_key(&self) -> bool {
+        self.key.is_some()
+    }
+
     pub(crate) fn seal(&self, path: &Path) -> Seal {
         Seal::new(self.key.as_ref(), path.as_ref())
     }

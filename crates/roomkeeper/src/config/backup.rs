@@ -5,7 +5,7 @@ use std::path::absolute;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_backup::{Key, Place, Schedule};
+use roomkeeper_backup::{Error, Key, Place, Schedule};
 
 use super::{Config, ConfigError};
 use crate::cli::backups::{open, place};
@@ -22,8 +22,24 @@ impl Config {
             .transpose()
             .map_err(|error| ConfigError(format!("backup: {error}")))?;
         let credentials = self.backup.credentials;
-        let open = Arc::new(move || open(&place, key_file.as_deref(), credentials, true));
+        // This fails the schedule and not the start, so that an upgrade takes no node down.
+        let refusal = self.check_backup_encryption().err().map(|ConfigError(why)| why);
+        let open = Arc::new(move || match &refusal {
+            Some(why) => Err(Error::Input(why.clone())),
+            None => open(&place, key_file.as_deref(), credentials, true),
+        });
         Ok(Some(Schedule { open, every: self.backup.every.into(), keep }))
+    }
+
+    /// Refuses a schedule to S3 without a key, unless the operator has declined one.
+    pub(crate) fn check_backup_encryption(&self) -> Result<(), ConfigError> {
+        let is_in_s3 = matches!(self.validate_backup()?, Some((Place::S3(_), _)));
+        if is_in_s3 && self.backup.key_file.is_none() && !self.backup.allow_unencrypted {
+            let why = "backups to S3 need a key: set backup.key_file (init --backup-key-file), or decline with \
+                       backup.allow_unencrypted = true (init --no-encryption)";
+            return Err(ConfigError(why.to_owned()));
+        }
+        Ok(())
     }
 
     pub(super) fn validate_backup(&self) -> Result<Option<(Place, NonZeroUsize)>, ConfigError> {
@@ -42,5 +58,17 @@ impl Config {
             return Err(wrong("backup.place is inside data_dir: choose a folder on another disk"));
         }
         Ok(Some((place, keep)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::load;
+
+    #[test]
+    fn schedule_to_s3_without_a_key_starts_but_opens_no_place() {
+        let config = load(None, [], vec![("backup.place", "s3://bucket".to_owned())]).unwrap();
+        let opened = (config.schedule().unwrap().unwrap().open)();
+        assert!(opened.is_err_and(|error| error.to_string().contains("need a key")));
     }
 }

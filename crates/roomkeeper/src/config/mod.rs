@@ -38,7 +38,7 @@ pub(crate) use origin::{Origin, Origins, Shown};
 pub(crate) use reload::Reloaded;
 pub(crate) use settings::default_file;
 use settings::{Setting, settings};
-pub(crate) use shared::{Shared, should_be_equal};
+pub(crate) use shared::{Shared, left_behind, should_be_equal};
 use tls::HttpPort;
 use values::{Limit, Size, Time};
 
@@ -298,8 +298,11 @@ settings! {
         /// Number of intervals for which a backup stays in backup.place. Older ones are deleted after each scheduled backup.
         keep: usize = 7,
         /// File with the key that encrypts scheduled backups and decrypts a restored one, from `openssl rand -hex 32`; unset: no
-        /// encryption.
+        /// encryption. If any node has one, `backup create` needs a key too.
         key_file: Option<PathBuf>,
+        /// Allows a schedule without key_file to S3, or after the restore of an encrypted backup. Anyone who can read those backups
+        /// gets all messages.
+        allow_unencrypted: bool,
         /// Source of the credentials for S3: keys (in the environment), web-identity or instance.
         credentials: roomkeeper_backup::Credentials,
     }

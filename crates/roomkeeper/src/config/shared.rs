@@ -1,6 +1,6 @@
 //! The settings that all nodes should have in common, and their transfer to a machine that joins.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,15 @@ pub(crate) fn should_be_equal(path: &str) -> bool {
     is_among(path, &EQUAL) && !is_among(path, &INHERITED)
 }
 
+/// The settings of one machine that `config` changes, and that `settings` lack. Those of `[cluster]` end with that cluster.
+pub(crate) fn left_behind(config: &Config, settings: &Table) -> Result<Vec<String>> {
+    let (own, defaults) = (Table::try_from(config)?, Table::try_from(Config::default())?);
+    let is_of_machine =
+        |path: &str| ![&EQUAL[..], &INHERITED, &["cluster"]].iter().any(|it| is_among(path, it));
+    let is_lost = |path: &str| get(&own, path) != get(&defaults, path) && get(settings, path).is_none();
+    Ok(KEYS.iter().map(|key| key.path.clone()).filter(|path| is_of_machine(path) && is_lost(path)).collect())
+}
+
 /// A node's shared settings that differ from the defaults, with the files that `auth` and `backup` name.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Shared {
@@ -51,13 +60,18 @@ pub(crate) struct Shared {
 impl Shared {
     /// Collects them, and reads the files.
     pub(crate) fn of(config: &Config) -> Result<Self> {
+        Self::with_files(config, Path::to_path_buf)
+    }
+
+    /// Like [`Shared::of`], for a configuration whose files have moved. `locate` finds each.
+    pub(crate) fn with_files(config: &Config, locate: impl Fn(&Path) -> PathBuf) -> Result<Self> {
         let (own, defaults) = (Table::try_from(config)?, Table::try_from(Config::default())?);
         let (mut settings, mut files) = (pick(&own, &defaults)?, Vec::new());
         if config.backup.place.is_none() {
             settings.remove("backup");
         }
         replace_files(&mut settings, |path| {
-            files.push(KeySource::File(path.into()).read().map_err(anyhow::Error::msg)?);
+            files.push(KeySource::File(locate(Path::new(path))).read().map_err(anyhow::Error::msg)?);
             Ok((files.len() - 1).to_string())
         })?;
         let entries = settings.get_mut("auth").and_then(|auth| auth.get_mut("keys")?.as_array_mut());

@@ -60,6 +60,10 @@ impl RestoreArgs {
         self.key_file.as_deref()
     }
 
+    pub(crate) fn is_drill(&self) -> bool {
+        self.drill
+    }
+
     /// Asks a restore for at least this many shards.
     pub(crate) fn set_min_shards(&mut self, shards: u32) {
         self.min_shards = self.is_given().then_some(shards);
@@ -148,6 +152,12 @@ impl RestoreArgs {
                 "--restore is ignored: this node was restored before, and keeps its data"
             );
             return Ok(None);
+        }
+        let schedules_plain_backups = config.backup.place.is_some() && config.backup.key_file.is_none();
+        if self.key_file.is_some() && schedules_plain_backups && !config.backup.allow_unencrypted {
+            let why = "the backup is encrypted, but this node's would not be: set backup.key_file instead of --key-file, or \
+                       backup.allow_unencrypted = true";
+            return Err(Error::Input(why.to_owned()));
         }
         let key_file = self.key_file.as_deref().or(config.backup.key_file.as_deref());
         let repository = open(place, key_file, config.backup.credentials, false)?;

@@ -32,11 +32,15 @@ impl BackupKey {
         Ok(Self(input::read(file)?.trim().to_owned()))
     }
 
-    /// Offers a new key to the person at the terminal, who must enter it again from their copy. `None`: they decline.
-    pub(super) async fn offer() -> Result<Option<Self>> {
-        if !ask_to_encrypt("Encrypt the backups? You will need to keep a key. [y/N] ").await? {
-            return Ok(None);
-        }
+    /// Reads a key that the backups of a restored cluster already have. The restore reads the file again.
+    pub(super) fn inherit(file: &Path) -> Result<Self> {
+        roomkeeper_backup::Key::read(file)?;
+        ensure!(file.is_file(), "{} is not a regular file: save the key to one", file.display());
+        Ok(Self(input::read(file)?.trim().to_owned()))
+    }
+
+    /// Shows a new key to the person at the terminal, who must enter it again from their copy.
+    pub(super) async fn generate() -> Result<Self> {
         let mut digits = String::new();
         for byte in rand::random::<[u8; 32]>() {
             write!(digits, "{byte:02x}")?;
@@ -48,18 +52,10 @@ impl BackupKey {
                 prompt::ask_without_deadline("Then paste it from there, or enter nothing to stop: ").await?;
             ensure!(!copy.trim().is_empty(), "the key was not confirmed; nothing was changed");
             if copy.trim().eq_ignore_ascii_case(&digits) {
-                return Ok(Some(Self(digits)));
+                return Ok(Self(digits));
             }
             eprintln!("error: that is not the key: correct your copy");
         }
-    }
-
-    /// Offers to keep using the key of a restored backup. `None`: the person at the terminal declines, or there is none.
-    pub(super) async fn offer_former(file: &Path) -> Result<Option<Self>> {
-        if !ask_to_encrypt("Encrypt the new cluster's backups with the key of --key-file? [y/N] ").await? {
-            return Ok(None);
-        }
-        Ok(Some(Self(input::read(file)?.trim().to_owned())))
     }
 
     /// Whether this file has the same key.
@@ -95,14 +91,15 @@ impl BackupKey {
     }
 }
 
-/// No answer declines, so a script in a terminal gets what it got before there was this question.
-async fn ask_to_encrypt(question: &str) -> Result<bool> {
-    while let Some(line) = prompt::ask(question).await? {
+/// Asks the person at the terminal. `None`: there is no answer.
+pub(super) async fn ask_to_encrypt() -> Result<Option<bool>> {
+    while let Some(line) = prompt::ask("Encrypt the backups? You will need to keep a key. [y/n] ").await? {
         match line.trim().to_lowercase().as_str() {
-            "y" | "yes" => return Ok(true),
-            "" | "n" | "no" => break,
+            "y" | "yes" => return Ok(Some(true)),
+            "n" | "no" => return Ok(Some(false)),
+            "" => break,
             _ => eprintln!("error: answer y or n"),
         }
     }
-    Ok(false)
+    Ok(None)
 }

@@ -10,9 +10,9 @@ use roomkeeper_cluster::{BOOTSTRAP_FILE, JoinLine};
 use roomkeeper_types::ShardCount;
 use toml::{Table, Value};
 
-use super::backup_key::BackupKey;
+use super::backup_key::{BackupKey, ask_to_encrypt};
 use super::backups;
-use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG, NODE_CERTIFICATE, NODE_KEY};
+use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG, File, NODE_CERTIFICATE, NODE_KEY};
 use super::former_keys::FormerKeys;
 use super::join::{command, lifetime, terms};
 use super::keys::{Keys, SAFE_DEFAULTS};
@@ -21,10 +21,12 @@ use super::new_files::NewFiles;
 use super::profile;
 use super::restore::restore;
 use super::rotate::adopt_restored_keys;
+use super::saved_settings;
 use crate::cli::backups::place;
 use crate::cli::input;
 use crate::cli::profile::FILE as PROFILE;
 use crate::config::{Config, load, set};
+use crate::serve::load_with_environment;
 use crate::serve::restore::{RestoreArgs, holds_node};
 use crate::token_keys::Generation;
 
@@ -52,7 +54,8 @@ pub(crate) struct InitArgs {
     /// How long the join line is valid
     #[arg(long, default_value = "24h", value_name = "TIME", value_parser = lifetime, conflicts_with = "peers")]
     within: Duration,
-    /// Use the authority in this folder (ca.crt and ca.key) instead of creating one. With --restore, also use its token keys
+    /// Use the authority in this folder (ca.crt and ca.key) instead of creating one. With --restore, also use its token keys,
+    /// its settings and its key for backups
     #[arg(long, value_name = "DIR", value_parser = input::path())]
     keys: Option<PathBuf>,
     /// The token keys to accept, such as main,main-2. They are derived from the authority's key, and profiles use the last one
@@ -66,6 +69,9 @@ pub(crate) struct InitArgs {
     /// [default: ask, after the question for the place]
     #[arg(long, value_name = "FILE", value_parser = input::path(), requires = "backup_place")]
     backup_key_file: Option<PathBuf>,
+    /// Allow backups without a key, also in S3 or after the restore of an encrypted backup
+    #[arg(long, conflicts_with = "backup_key_file")]
+    no_encryption: bool,
     /// For containers: the initial nodes, which all run this command at every start and need no join line. The first one
     /// founds the cluster if none of them has data
     #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', value_parser = peer, requires = "keys")]
@@ -79,6 +85,26 @@ pub(crate) struct InitArgs {
 impl InitArgs {
     fn token_keys(&self) -> &[Generation] {
         if self.token_keys.is_empty() { &[Generation::FIRST] } else { &self.token_keys }
+    }
+
+    /// The file with the key for a restored cluster's backups.
+    fn key_after_restore(&self) -> Result<Option<PathBuf>> {
+        if self.no_encryption {
+            return Ok(None);
+        }
+        let saved = self.keys.as_deref().map(saved_settings::backup_key).transpose()?.flatten();
+        let given = self
+            .backup_key_file
+            .as_deref()
+            .or(saved.as_deref().filter(|file| file.exists()))
+            .or(self.restore.key_file());
+        // The service does not inherit this process's variables, so it needs a copy of that key too.
+        let file = given.map(Path::to_owned).or(load_with_environment(None, Vec::new())?.backup.key_file);
+        ensure!(
+            file.is_some() || saved.is_none(),
+            "the set-up in --keys encrypts its backups, but lacks their key: pass --key-file, or --no-encryption"
+        );
+        Ok(file)
     }
 }
 
@@ -95,7 +121,6 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     if let Some(keys) = args.keys.as_deref().filter(|_| !args.peers.is_empty()) {
         ensure!(args.machine.start.serve || !args.restore.is_given(), "--restore with --peers needs --serve");
         set_up_peer(&args, &machine, keys).await?;
-        warn_of_plain_backups(&args, &machine.folder.config()?);
         return args.machine.start.run(&machine, &args.restore.flags()).await;
     }
     // Only the founder's set-up records how many nodes the cluster began with.
@@ -105,7 +130,9 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     let keys = match &former {
         Some(former) => {
             let keys = reuse_setup(&args, &machine, former)?;
-            restore_into_setup(&args, &machine, nodes).await?;
+            let has_key = load(Some(&machine.folder.path(CONFIG)), [], Vec::new())?.backup.key_file.is_some();
+            let key_file = if has_key { None } else { args.key_after_restore()? };
+            restore_into_setup(&args, &machine, nodes, key_file).await?;
             if let Some(profile) = adopt_restored_keys(&machine.folder)? {
                 profile::remember(&machine.folder, profile);
             }
@@ -132,54 +159,71 @@ pub(crate) async fn init(mut args: InitArgs) -> Result<u8> {
     }
     let started = args.machine.start.run(&machine, &[]).await;
     invite();
-    let config = machine.folder.config()?;
-    if config.backup.place.is_none() {
+    if machine.folder.config()?.backup.place.is_none() {
         println!(
             "\nNo backups are scheduled. For daily ones, set backup.place in {} and restart the node.",
             machine.folder.path(CONFIG).display()
         );
     }
-    warn_of_plain_backups(&args, &config);
     started
 }
 
-async fn restore_into_setup(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<()> {
+/// `key_file`: a key for backups that the set-up gets once the restore has succeeded, so that it keeps no wrong one.
+async fn restore_into_setup(
+    args: &InitArgs,
+    machine: &Machine,
+    nodes: u8,
+    key_file: Option<PathBuf>,
+) -> Result<()> {
+    let key = key_file.as_deref().map(BackupKey::inherit).transpose()?;
+    if let Some(key) = &key {
+        key.check_replaces_none(&machine.folder)?;
+    }
     let mut config = machine.folder.config()?;
     config.cluster.initial_nodes = nodes.into();
-    let backup_key = choose_backup_key(args, machine, &config).await?;
-    config.backup.key_file = config.backup.key_file.or_else(|| args.backup_key_file.clone());
+    config.backup.key_file = config.backup.key_file.or(key_file);
+    config.backup.allow_unencrypted |= args.no_encryption;
     restore(&args.restore, config).await?;
-    // Only now, so that a kept set-up gets no wrong key.
-    backup_key.map_or(Ok(()), |key| key.add_to(&machine.folder))
+    key.map_or(Ok(()), |key| key.add_to(&machine.folder))
 }
 
-/// The key to install once the restore has succeeded.
-async fn choose_backup_key(args: &InitArgs, machine: &Machine, config: &Config) -> Result<Option<BackupKey>> {
-    if config.backup.key_file.is_some() {
-        return Ok(None);
-    }
-    let may_ask = config.backup.place.is_some() && !args.machine.start.serve;
-    let key = match (&args.backup_key_file, args.restore.key_file()) {
-        (Some(file), _) => Some(BackupKey::read(file, machine)?),
-        (None, Some(file)) if may_ask => BackupKey::offer_former(file).await?,
-        (None, _) => None,
+/// Adds the schedule and the key of backups to a new set-up. Returns the key's file instead if a restore must prove it first.
+async fn set_backups(
+    args: &InitArgs,
+    machine: &Machine,
+    saved_place: Option<Place>,
+    settings: &mut Table,
+    files: &mut Vec<File>,
+) -> Result<Option<PathBuf>> {
+    let is_restore = args.restore.is_given();
+    // A drill must not write to production's place.
+    let place = args.backup_place.clone().or(saved_place.filter(|_| !args.restore.is_drill()));
+    let may_ask = place.is_none() && !args.machine.start.serve;
+    let place = if may_ask { backups::ask_for_place().await? } else { place };
+    // A restore would try a new key on the former cluster's backup.
+    let offers_key = may_ask && place.is_some() && !is_restore && !args.no_encryption;
+    let answer = if offers_key { ask_to_encrypt().await? } else { None };
+    let key = match &args.backup_key_file {
+        Some(file) => Some(BackupKey::read(file, machine)?),
+        None if answer == Some(true) => Some(BackupKey::generate().await?),
+        None => None,
     };
-    match &key {
-        Some(key) => key.check_replaces_none(&machine.folder)?,
-        None if config.backup.place.is_some() => warn_of_plain_backups(args, config),
-        None => {}
+    if let Some(key) = key.filter(|_| !is_restore) {
+        key.check_replaces_none(&machine.folder)?;
+        files.push(key.install(&machine.folder, settings)?);
     }
-    Ok(key)
-}
-
-/// Only a warning, because scripts for release 0.6 expect such backups to open without a key.
-fn warn_of_plain_backups(args: &InitArgs, config: &Config) {
-    if args.restore.key_file().is_some() && config.backup.key_file.is_none() {
-        eprintln!(
-            "warning: the restored backup is encrypted, but NEW BACKUPS WILL NOT BE. Restore with --backup-place and \
-             --backup-key-file, or set backup.key_file on every node"
-        );
+    if args.no_encryption || answer == Some(false) {
+        set(settings, "backup.allow_unencrypted", true.into())?;
     }
+    let pending_key = if is_restore { args.key_after_restore()? } else { None };
+    // With --serve, variables may supply the key, and the node checks for itself.
+    if pending_key.is_none() && !args.machine.start.serve {
+        let mut planned = Config::deserialize_table(settings.clone())?;
+        planned.backup.place = place.as_ref().map(Place::to_string);
+        planned.check_backup_encryption()?;
+    }
+    backups::schedule(settings, place)?;
+    Ok(pending_key)
 }
 
 /// Writes a new set-up, and restores the backup into it. Without a restore, its first start may found a cluster.
@@ -196,29 +240,19 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     if args.restore.is_given() && args.keys.is_none() {
         eprintln!("warning: without --keys, the former cluster's tokens and profiles stop working");
     }
-    let FormerKeys { generations, mut files } = match args.keys.as_deref().filter(|_| args.restore.is_given())
-    {
+    let copy = args.keys.as_deref().filter(|_| args.restore.is_given());
+    let FormerKeys { generations, mut files } = match copy {
         Some(dir) => FormerKeys::read(dir, &keys, args.token_keys())?,
         None => FormerKeys { generations: args.token_keys().to_vec(), files: keys.files(args.token_keys())? },
     };
     let mut settings = machine.new_settings(&generations)?;
     set_size(&mut settings, nodes.into(), args.expected_nodes)?;
     set_safe_values(&mut settings)?;
-    let may_ask = args.backup_place.is_none() && !args.machine.start.serve;
-    let place = if may_ask { backups::ask_for_place().await? } else { args.backup_place.clone() };
-    let backup_key = match &args.backup_key_file {
-        Some(file) => Some(BackupKey::read(file, machine)?),
-        // A restore would try a new key on the former cluster's backup.
-        None if may_ask && place.is_some() && !args.restore.is_given() => BackupKey::offer().await?,
+    let saved_place = match copy {
+        Some(dir) => saved_settings::adopt(dir, &machine.folder, &mut settings, &mut files)?,
         None => None,
     };
-    if let Some(key) = backup_key {
-        key.check_replaces_none(&machine.folder)?;
-        if !args.restore.is_given() {
-            files.push(key.install(&machine.folder, &mut settings)?);
-        }
-    }
-    backups::schedule(&mut settings, place)?;
+    let pending_key = set_backups(args, machine, saved_place, &mut settings, &mut files).await?;
     machine.folder.create_for_node(&machine.data_dir)?;
     let marker = machine.data_dir.join(BOOTSTRAP_FILE);
     let marker = marker.to_str().context("--data-dir is not UTF-8")?.to_owned();
@@ -233,7 +267,7 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
         profile::store(&machine.folder)
     })?;
     if args.restore.is_given()
-        && let Err(error) = restore_into_setup(args, machine, nodes).await
+        && let Err(error) = restore_into_setup(args, machine, nodes, pending_key).await
     {
         let dir = machine.folder.dir().display();
         match new_files.remove(&machine.data_dir) {
@@ -262,9 +296,15 @@ fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Ke
             dir.display()
         );
     }
-    if let (Some(given), Some(kept)) = (&args.backup_key_file, &former.backup.key_file) {
+    ensure!(
+        !args.no_encryption || former.backup.key_file.is_none(),
+        "--no-encryption: the set-up in {} is kept, so unset backup.key_file there; nothing was changed",
+        dir.display()
+    );
+    if let Some(given) = &args.backup_key_file {
+        let given = BackupKey::read(given, machine)?;
         ensure!(
-            BackupKey::read(given, machine)?.is_in(kept),
+            former.backup.key_file.as_ref().is_none_or(|kept| given.is_in(kept)),
             "--backup-key-file: the set-up in {} is kept, and its backup.key_file does not hold this key; nothing was changed",
             dir.display()
         );
@@ -351,6 +391,9 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys_dir: &Path) -> Res
     let mut files = keys.files(args.token_keys())?;
     if let Some(file) = &args.backup_key_file {
         files.push(BackupKey::read(file, machine)?.install(folder, &mut settings)?);
+    }
+    if args.no_encryption {
+        set(&mut settings, "backup.allow_unencrypted", true.into())?;
     }
     backups::schedule(&mut settings, args.backup_place.clone())?;
     set(&mut settings, "cluster.initial_peers", peers.into())?;

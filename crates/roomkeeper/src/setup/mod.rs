@@ -15,6 +15,7 @@ mod new_files;
 mod profile;
 mod restore;
 mod rotate;
+mod saved_settings;
 mod service;
 
 pub(crate) use init::{InitArgs, init};

@@ -50,9 +50,7 @@ pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()
         }
     }
     if config.backup.place.is_none() {
-        eprintln!(
-            "warning: this node schedules no backups: a backup has no settings, so add yours before other machines join"
-        );
+        eprintln!("warning: this node schedules no backups: set backup.place before other machines join");
     }
     Ok(())
 }
