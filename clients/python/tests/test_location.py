@@ -1,4 +1,4 @@
-"""A photo's location, by the vectors that the Rust SDK shares."""
+"""The location of photos and videos, by the Rust SDK's vectors and the samples of all SDKs."""
 
 from pathlib import Path
 
@@ -6,7 +6,7 @@ import pytest
 from fake_node import CUT, Answer, ok
 from roomkeeper import File
 from roomkeeper._file import Source
-from roomkeeper._location import FINDS_MAX, MARGIN_BYTES, WINDOW_BYTES
+from roomkeeper._location import FINDS_MAX, HEAD_BYTES, MARGIN_BYTES, WINDOW_BYTES, scan
 
 
 def decode(line):
@@ -26,6 +26,7 @@ def parse(paragraph):
 
 TEXT = (Path(__file__).parents[3] / "crates/client/src/files/location/vectors.txt").read_text()
 VECTORS = [parse(paragraph) for paragraph in TEXT.split("\n\n")[1:]]
+MEDIA = Path(__file__).parents[2] / "media"
 
 
 def clean(given):
@@ -36,6 +37,30 @@ def test_only_the_location_changes(client):
     for title, given, sent in VECTORS:
         assert clean(given) == sent, title
         assert client.may_keep_location(File(given, "a")) == title.startswith("may keep:"), title
+
+
+def test_shared_samples_are_sent_as_expected(client):
+    samples = list((MEDIA / "taken").iterdir())
+    assert samples
+    for path in samples:
+        source = Source(path)
+        # The pieces end inside of headers and coordinates.
+        sent = b"".join(source.read(at, min(at + 7, source.size)) for at in range(0, source.size, 7))
+        assert sent == (MEDIA / "overwritten" / path.name).read_bytes(), path.name
+        assert client.may_keep_location(path) == path.name.startswith("may-keep-"), path.name
+
+
+def test_frames_of_a_large_video_are_not_read():
+    size = 5 << 30
+    index = b"\0\0\0\x1cmoov\0\0\0\x14udta\0\0\0\x0c\xa9xyz+1+2"
+
+    def read(start, end):
+        if start >= size:
+            return index[start - size : end - size]
+        assert end <= HEAD_BYTES
+        return (b"\0\0\0\1mdat" + size.to_bytes(8)).ljust(HEAD_BYTES)[start:end]
+
+    assert scan(read, size + len(index)).apply(size, index).endswith(b"free\0\0\0\0")
 
 
 @pytest.mark.parametrize("edge", [WINDOW_BYTES - MARGIN_BYTES, WINDOW_BYTES])

@@ -3,7 +3,7 @@ import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
 
 const ENTRIES = [
-  { name: "@roomkeeper/client", input: "dist/index.js", limit: 72_400 },
+  { name: "@roomkeeper/client", input: "dist/index.js", limit: 73_200 },
   { name: "@roomkeeper/client/lazy", input: "dist/lazy.js", limit: 66_000 },
 ];
 

@@ -1,5 +1,6 @@
-/** Removing the metadata of pictures. */
-import { describe, expect, it } from "vitest";
+/** Removing the metadata of pictures, and the location of recordings. */
+import { readdirSync, readFileSync } from "node:fs";
+import { describe, expect, it, vi } from "vitest";
 import { reduceExif } from "../src/files/metadata/exif.js";
 import { inspect } from "../src/files/metadata/index.js";
 import { createClient } from "../src/index.js";
@@ -13,6 +14,44 @@ async function send(bytes: Uint8Array<ArrayBuffer>) {
   const { blob, ...rest } = await inspect(new Blob([bytes]), false, FILES);
   return { ...rest, bytes: Buffer.from(await blob.arrayBuffer()) };
 }
+
+describe("the samples of all SDKs", () => {
+  const sample = (path: string) => new URL(`../../media/${path}`, import.meta.url);
+
+  it.each(readdirSync(sample("taken")))("%s is sent as expected", async (name) => {
+    const expected = sample(`${name.startsWith("photo.") ? "stripped" : "overwritten"}/${name}`);
+    const { location, bytes } = await send(readFileSync(sample(`taken/${name}`)));
+    expect(location).toBe(name.startsWith("may-keep-") ? "possible" : "none");
+    expect(bytes.equals(readFileSync(expected))).toBe(true);
+  });
+
+  it("a video is not copied if it has no location, or is sent as the original", async () => {
+    const clean = new Blob([readFileSync(sample("taken/no-location.mp4"))]);
+    expect((await inspect(clean, false, FILES)).blob).toBe(clean);
+    const original = new Blob([readFileSync(sample("taken/android.mp4"))]);
+    expect((await inspect(original, true, FILES)).blob).toBe(original);
+  });
+});
+
+it("a video keeps its size, wherever it is truncated or damaged", async () => {
+  for (let at = 0; at < MOVIE.length; at++) {
+    for (const damaged of [MOVIE.subarray(0, at), MOVIE.with(at, 0), MOVIE.with(at, 1), MOVIE.with(at, 255)]) {
+      expect((await send(damaged)).bytes.length).toBe(damaged.length);
+    }
+  }
+});
+
+it("does not read the frames of a video", async () => {
+  const frames = Array<Blob>(64).fill(new Blob([new Uint8Array(2 ** 20)]));
+  const video = new Blob([hex("00000001 6d646174 0000000004000010"), ...frames, MOVIE]);
+  const read = vi.spyOn(Blob.prototype, "arrayBuffer");
+  const { blob, location } = await inspect(video, false, FILES);
+  const readBytes = (read.mock.contexts as Blob[]).reduce((sum, { size }) => sum + size, 0);
+  read.mockRestore();
+  expect(readBytes).toBeLessThan(1_000);
+  expect([location, blob.size]).toEqual(["none", video.size]);
+  expect(Buffer.from(await blob.slice(blob.size - MOVIE.length, blob.size).arrayBuffer()).includes(PLACE)).toBe(false);
+});
 
 it("finds a HEIC's EXIF at the offset that its item states", async () => {
   expect((await send(OFFSET_HEIC.taken)).bytes).toEqual(OFFSET_HEIC.cleaned);
@@ -86,7 +125,10 @@ it.each([
   ["a GIF with a geotag", { data: Buffer.from("GIF89a geo:lat=48.8") }, true],
   ["a JPEG 2000", { data: hex("0000000c 6a502020 0d0a870a") }, true],
   ["an original", { data: JPEG.taken, original: true }, true],
-  ["a video", { data: MOVIE }, true],
+  ["a video", { data: MOVIE }, false],
+  ["an original video", { data: MOVIE, original: true }, true],
+  ["a truncated video", { data: MOVIE.subarray(0, -1) }, true],
+  ["a raw photo in boxes", { data: Buffer.from(MOVIE.toString("latin1").replace("mp42", "crx "), "latin1") }, true],
   ["a raw photo", { data: Buffer.from("II*\0") }, true],
   ["a damaged photo", { data: HEIC.taken.subarray(0, 60) }, true],
   ["an unknown kind of picture", { data: Buffer.from(PLACE), type: "image/x-new" }, true],

@@ -9,7 +9,8 @@ from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from typing import IO, cast
 
-from ._location import Scan
+from ._location import PictureScan, scan
+from ._movie import MovieScan
 from ._wire import omit_none
 from .types import Attachment
 
@@ -28,7 +29,7 @@ MEDIA_TYPE = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+/[a-z0-9!#$%&'*+.^_`|~-]+")
 
 @dataclass(frozen=True)
 class File:
-    """A file to upload. A photo is sent without its coordinates, and all other bytes unchanged.
+    """A file to upload. A photo or a video is sent without its coordinates.
 
     Attributes:
         content: A path, bytes, or a seekable binary file, which is read from its start and stays open. A string is always a path.
@@ -58,7 +59,7 @@ class Source:
     def __init__(self, content: Content, *, is_original: bool = False) -> None:
         self._content = content
         self._is_original = is_original
-        self._scan: Scan | None = None
+        self._scan: PictureScan | MovieScan | None = None
         if isinstance(content, str | os.PathLike):
             status = os.stat(content)
             if not stat.S_ISREG(status.st_mode):
@@ -85,9 +86,9 @@ class Source:
     def may_keep_location(self, media_type: str) -> bool:
         return self._scan_once().may_keep_location(media_type, self._is_original)
 
-    def _scan_once(self) -> Scan:
+    def _scan_once(self) -> PictureScan | MovieScan:
         if self._scan is None:
-            self._scan = Scan(self._read_original, self.size)
+            self._scan = scan(self._read_original, self.size)
         return self._scan
 
     def _read_original(self, start: int, end: int) -> bytes:

@@ -29,7 +29,7 @@ class FileCommands:
             return await uploads.send(checked)
 
     async def may_keep_location(self, file: NewFile) -> bool:
-        """Whether this is a picture or a recording that an upload cannot clean of coordinates, such as a video or a raw photo.
+        """Whether this is a picture or a recording that an upload cannot clean of coordinates, such as a raw photo.
 
         It does not tell whether the file has any, and makes no request. Documents and archives are not examined.
         """

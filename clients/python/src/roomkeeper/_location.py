@@ -1,7 +1,7 @@
-"""Overwrites the coordinates in a picture. No byte moves, so an upload keeps its size and can resume at any offset.
+"""Overwrites the coordinates in a picture or a recording. No byte moves, so an upload keeps its size and can resume at any offset.
 
-Metadata is found by its own signatures, which are the same in every container, and in the pictures that a phone embeds or appends.
-The Rust SDK's `files/location` has the same rules, and its `vectors.txt` tests both.
+A picture's metadata is found by its signatures, which are the same in every container, and in the pictures that a phone embeds or appends.
+The Rust SDK's `files/location` has the same rules. Its `vectors.txt` tests both, and the samples in `clients/media` test all SDKs.
 """
 
 import re
@@ -9,6 +9,7 @@ import zlib
 from collections.abc import Callable
 
 from ._erase import ERASERS
+from ._movie import MOVIE, MovieScan
 
 HEAD_BYTES = 64
 WINDOW_BYTES = 2 << 20
@@ -19,15 +20,21 @@ PATCH_BYTES = 1024
 FINDS_MAX = 1024
 
 PICTURE = re.compile(rb"\xff\xd8\xff|\x89PNG\r\n|GIF8[79]a|RIFF.{4}WEBP|.{4}ftyp(.{4})*(avif|hei[cx]|mif1)", re.DOTALL)
-# TIFF and raw photos, JPEG XL, JPEG 2000, MP4 and QuickTime, AVI, Matroska.
-OTHER_MEDIA = re.compile(rb"II[*U]\0|IIR[OS]|MM\0\*|FUJIFILM|.{4}(JXL |jP  |ftyp|moov|mdat)|RIFF.{4}AVI |\x1aE\xdf\xa3", re.DOTALL)
+# TIFF and raw photos, JPEG XL, JPEG 2000, AVI, Matroska.
+OTHER_MEDIA = re.compile(rb"II[*U]\0|IIR[OS]|MM\0\*|FUJIFILM|.{4}(JXL |jP  |ftyp)|RIFF.{4}AVI |\x1aE\xdf\xa3", re.DOTALL)
 
 
-class Scan:
-    """Reads a picture once, a window at a time, and keeps the parts that it has changed. Making one blocks."""
+def scan(read: Callable[[int, int], bytes], size: int) -> "PictureScan | MovieScan":
+    """Finds what to overwrite in a file. It blocks."""
+    head = read(0, min(HEAD_BYTES, size))
+    return MovieScan(read, size) if MOVIE.match(head) else PictureScan(head, read, size)
 
-    def __init__(self, read: Callable[[int, int], bytes], size: int) -> None:
-        self._head = read(0, min(HEAD_BYTES, size))
+
+class PictureScan:
+    """Reads a picture once, a window at a time, and keeps the parts that it has changed. It leaves other files alone."""
+
+    def __init__(self, head: bytes, read: Callable[[int, int], bytes], size: int) -> None:
+        self._head = head
         self._finds = 0
         self._patches: list[tuple[int, bytearray]] = []
         self._is_incomplete = False

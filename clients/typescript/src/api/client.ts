@@ -85,7 +85,7 @@ export interface Client {
    */
   readonly wipe: () => Promise<void>;
   /**
-   * Whether this is a picture or a recording that `send` cannot clean of a location, such as a video or a raw photo. It does not tell
+   * Whether this is a picture or a recording that `send` cannot clean of a location, such as a raw photo. It does not tell
    * whether the file has one. Documents and archives are not examined.
    */
   readonly mayKeepLocation: (file: NewFile) => Promise<boolean>;

@@ -13,7 +13,7 @@ export const OCTET_STREAM = "application/octet-stream";
 export interface Input {
   readonly file: MessageFile;
   readonly blob: FileData;
-  /** Whether a picture keeps its metadata. */
+  /** Whether a picture or a video keeps its metadata. */
   readonly isOriginal: boolean;
 }
 

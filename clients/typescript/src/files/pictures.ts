@@ -1,4 +1,4 @@
-/** Removes the metadata of pictures, measures them, and draws their thumbnails. */
+/** Removes the metadata of pictures and videos, measures pictures, and draws their thumbnails. */
 
 import { filesOf, type Group, versionOf } from "../outbox/group.js";
 import type { FileData, Files } from "../platform/files.js";

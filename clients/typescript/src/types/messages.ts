@@ -108,7 +108,7 @@ export interface SendOptions {
    * messages at once, or rooms with the option `together`.
    */
   readonly files?: ArrayLike<NewFile> | null | undefined;
-  /** Sends pictures byte for byte. By default they lose their metadata, such as the location. */
+  /** Sends files byte for byte. By default pictures lose their metadata, and videos their location. */
   readonly original?: boolean | undefined;
 }
 

@@ -10,7 +10,7 @@ use roomkeeper_types::{Attachment, FileId, MEDIA_TYPE_DEFAULT, MessageId, clean_
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeek, AsyncSeekExt};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::location::{HEAD_BYTES, Scan, WINDOW_BYTES};
+use super::location::{HEAD_BYTES, Scan};
 use crate::Error;
 
 /// Bytes that are hashed before other tasks get a turn.
@@ -24,8 +24,8 @@ impl<T: AsyncRead + AsyncSeek + Send + Unpin> Source for T {}
 
 /// A file for [`Room::publish_with_files`](crate::Room::publish_with_files) or [`Client::upload`](crate::Client::upload).
 ///
-/// Its name is made valid, and its media type follows from the name's extension. A photo is sent without its coordinates, and all
-/// other bytes as they are. They must not change meanwhile.
+/// Its name is made valid, and its media type follows from the name's extension. A photo or a video is sent without its
+/// coordinates. The bytes must not change meanwhile.
 #[must_use]
 pub struct NewFile {
     pub(super) attachment: Attachment,
@@ -97,12 +97,12 @@ impl NewFile {
         self
     }
 
-    /// Sends the file byte for byte, so a photo keeps its location.
+    /// Sends the file byte for byte, so a photo or a video keeps its location.
     pub fn original(self) -> Self {
         Self { is_original: true, ..self }
     }
 
-    /// Whether this is a picture or a recording that an upload cannot clean of coordinates, such as a video or a raw photo. It does
+    /// Whether this is a picture or a recording that an upload cannot clean of coordinates, such as a raw photo. It does
     /// not tell whether the file has any. Documents and archives are not examined.
     ///
     /// # Errors
@@ -153,8 +153,8 @@ impl NewFile {
             Some(finished) => finished,
             None => Scan::new(&self.read_original(0, HEAD_BYTES).await?, self.attachment.size),
         };
-        while let Some(offset) = scan.next_offset() {
-            scan.feed(self.read_original(offset, WINDOW_BYTES).await?);
+        while let Some(wanted) = scan.next_read() {
+            scan.feed(self.read_original(wanted.start, (wanted.end - wanted.start) as usize).await?);
             tokio::task::yield_now().await;
         }
         Ok(self.scan.insert(scan))
@@ -212,6 +212,25 @@ mod tests {
         assert_eq!(file.read_at(15, 10).await.unwrap(), "'48'/>");
         assert!(file.may_keep_location().await.unwrap());
         assert!(NewFile::from_bytes("a.mpeg", "?").may_keep_location().await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn shared_samples_are_sent_as_expected() {
+        let media = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/media");
+        let names: Vec<_> =
+            std::fs::read_dir(media.join("taken")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        assert!(!names.is_empty());
+        for name in names {
+            let mut file = NewFile::open(media.join("taken").join(&name)).await.unwrap();
+            let mut sent = Vec::new();
+            // The pieces end inside of headers and coordinates.
+            for offset in (0..file.attachment.size).step_by(7) {
+                sent.extend(file.read_at(offset, 7).await.unwrap());
+            }
+            assert!(sent == std::fs::read(media.join("overwritten").join(&name)).unwrap(), "{name:?}");
+            let may_keep = name.to_string_lossy().starts_with("may-keep-");
+            assert_eq!(file.may_keep_location().await.unwrap(), may_keep, "{name:?}");
+        }
     }
 
     #[tokio::test]

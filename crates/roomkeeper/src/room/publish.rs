@@ -48,7 +48,7 @@ pub(super) struct PublishArgs {
     /// Attach this file; repeat it for up to 10. A photo is sent without its coordinates
     #[arg(long = "file", value_name = "PATH", value_parser = input::path(), conflicts_with_all = ["hold", "stream"])]
     files: Vec<PathBuf>,
-    /// Send the files byte for byte, so a photo keeps its location
+    /// Send the files byte for byte, so photos and videos keep their location
     #[arg(long, requires = "files")]
     original: bool,
 }

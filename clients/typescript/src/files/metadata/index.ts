@@ -1,10 +1,11 @@
-/** Recognises media by their first bytes, and removes the metadata of pictures without decoding them. */
+/** Recognises media by their first bytes, and removes the metadata of pictures and the location of recordings without decoding them. */
 import { contentOf } from "../../outbox/bytes.js";
 import type { FileData, Files } from "../../platform/files.js";
 import type { Input } from "../inputs.js";
 import { type Bytes, textAt } from "./binary.js";
 import { cleanHeif } from "./heif.js";
 import { cleanJpeg } from "./jpeg.js";
+import { cleanMovie, MOVIE } from "./movie.js";
 import { cleanPng } from "./png.js";
 import { cleanWebp } from "./webp.js";
 
@@ -33,8 +34,8 @@ const FORMATS: readonly Format[] = [
     clean: (bytes) => (/GPSLat|geo:lat/.test(new TextDecoder().decode(bytes)) ? undefined : bytes),
   },
 ];
-/** TIFF and raw photos, JPEG XL, JPEG 2000, MP4 and QuickTime, AVI, Matroska. */
-const OTHER_MEDIA = /^(II[*U]\0|IIR[OS]|MM\0\*|FUJIFILM|.{4}(JXL |jP {2}|ftyp|moov|mdat)|RIFF.{4}AVI |.E\xdf\xa3)/s;
+/** TIFF and raw photos, JPEG XL, JPEG 2000, AVI, Matroska. */
+const OTHER_MEDIA = /^(II[*U]\0|IIR[OS]|MM\0\*|FUJIFILM|.{4}(JXL |jP {2}|ftyp)|RIFF.{4}AVI |.E\xdf\xa3)/s;
 
 export interface Inspected {
   /** Set if the bytes are a picture of a known format. */
@@ -48,7 +49,11 @@ export interface Inspected {
 export async function inspect(blob: FileData, isOriginal: boolean, files: Files): Promise<Inspected> {
   const start = textAt(new Uint8Array(await contentOf(blob.slice(0, SIGNATURE_BYTES))), 0, SIGNATURE_BYTES);
   const format = FORMATS.find(({ signature }) => signature.test(start));
-  if (!format) return { blob, location: OTHER_MEDIA.test(start) ? "possible" : "unknown" };
+  if (!format && !isOriginal && MOVIE.test(start)) {
+    const movie = await cleanMovie(blob, files);
+    return { blob: movie.blob, location: movie.mayKeepLocation ? "possible" : "none" };
+  }
+  if (!format) return { blob, location: OTHER_MEDIA.test(start) || MOVIE.test(start) ? "possible" : "unknown" };
   const { type } = format;
   if (isOriginal || blob.size > PICTURE_BYTES_MAX) return { type, blob, location: "possible" };
   const bytes = new Uint8Array(await contentOf(blob));

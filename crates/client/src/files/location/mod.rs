@@ -1,25 +1,20 @@
-//! Overwrites the coordinates in a picture. No byte moves, so an upload keeps its size and can resume at any offset.
+//! Overwrites the coordinates in a picture or a recording. No byte moves, so an upload keeps its size and can resume at any offset.
 //!
-//! Metadata is found by its own signatures, which are the same in every container, and in the pictures that a phone embeds or
-//! appends. The Python SDK's `_location.py` has the same rules, and `vectors.txt` tests both.
+//! The Python SDK has the same rules. `vectors.txt` tests both, and the samples in `clients/media` test all SDKs.
 
 mod erase;
+mod movie;
+mod picture;
 #[cfg(test)]
 mod tests;
 
 use std::ops::Range;
 
-use erase::{ERASERS, big_endian};
-use memchr::memmem;
+use movie::MovieScan;
+use picture::PictureScan;
 
 /// The first bytes of a file, which tell its format.
 pub(super) const HEAD_BYTES: usize = 64;
-pub(super) const WINDOW_BYTES: usize = 2 << 20;
-/// An eraser sees at least this much on each side of its signature.
-const MARGIN_BYTES: usize = 256 << 10;
-const PATCH_BYTES: usize = 1024;
-/// A scan gives up beyond this many patches, or signatures and chunks of metadata. A photo has a few dozen.
-const FINDS_MAX: usize = 1024;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Format {
@@ -29,7 +24,9 @@ enum Format {
     Png,
     /// It is only examined: the lengths of its blocks may be in the middle of its XMP.
     Gif,
-    /// TIFF and raw photos, JPEG XL, JPEG 2000, MP4 and QuickTime, AVI, Matroska.
+    /// MP4, MOV or M4A.
+    Movie,
+    /// TIFF and raw photos, JPEG XL, JPEG 2000, AVI, Matroska.
     OtherMedia,
     Unknown,
 }
@@ -40,167 +37,85 @@ impl Format {
             head.get(at..).is_some_and(|rest| signatures.iter().any(|signature| rest.starts_with(signature)))
         };
         let is_riff = |form: &[u8]| has(0, &[b"RIFF"]) && has(8, &[form]);
-        let is_heif = has(4, &[b"ftyp"])
-            && (8..HEAD_BYTES).step_by(4).any(|at| has(at, &[b"avif", b"heic", b"heix", b"mif1"]));
-        if has(0, &[b"\xff\xd8\xff"]) || is_riff(b"WEBP") || is_heif {
+        let has_brand =
+            |brands: &[&[u8]]| has(4, &[b"ftyp"]) && (8..HEAD_BYTES).step_by(4).any(|at| has(at, brands));
+        if has(0, &[b"\xff\xd8\xff"]) || is_riff(b"WEBP") || has_brand(&[b"avif", b"heic", b"heix", b"mif1"])
+        {
             Self::Photo
         } else if has(0, &[b"\x89PNG\r\n"]) {
             Self::Png
         } else if has(0, &[b"GIF87a", b"GIF89a"]) {
             Self::Gif
         } else if has(0, &[b"II*\0", b"IIU\0", b"IIRO", b"IIRS", b"MM\0*", b"FUJIFILM", b"\x1aE\xdf\xa3"])
-            || has(4, &[b"JXL ", b"jP  ", b"ftyp", b"moov", b"mdat"])
+            || has(4, &[b"JXL ", b"jP  ", b"ftypcrx "])
+            || has_brand(&[b"avis", b"msf1"])
             || is_riff(b"AVI ")
         {
             Self::OtherMedia
+        } else if has(4, &[b"ftyp", b"moov", b"mdat"]) || has(0, &[b"\0\0\0\x08wide"]) {
+            Self::Movie
         } else {
             Self::Unknown
         }
     }
 }
 
-struct Patch {
-    offset: u64,
-    bytes: Vec<u8>,
-}
+/// Finds what to overwrite in a file. It asks for the bytes that it needs.
+pub(super) struct Scan(Kind);
 
-/// Reads a picture once, a window at a time, and keeps the parts that it has changed.
-pub(super) struct Scan {
-    format: Format,
-    size: u64,
-    offset: u64,
-    finds: usize,
-    patches: Vec<Patch>,
-    is_incomplete: bool,
+enum Kind {
+    Picture(PictureScan),
+    Movie(MovieScan),
+    /// The file is sent as it is.
+    Unexamined(Format),
 }
 
 impl Scan {
     pub(super) fn new(head: &[u8], size: u64) -> Self {
-        let format = Format::of(head);
-        let offset = match format {
-            Format::Photo | Format::Gif => 0,
-            Format::Png => 8,
-            Format::OtherMedia | Format::Unknown => size,
-        };
-        Self { format, size, offset, finds: 0, patches: Vec::new(), is_incomplete: false }
-    }
-
-    /// Where the next window begins, until the scan ends.
-    pub(super) fn next_offset(&self) -> Option<u64> {
-        (self.offset < self.size && !self.has_given_up()).then_some(self.offset)
-    }
-
-    /// Takes [`WINDOW_BYTES`] from [`Self::next_offset`], or the rest of the file.
-    pub(super) fn feed(&mut self, mut window: Vec<u8>) {
-        self.apply(self.offset, &mut window);
-        let before = window.clone();
-        let step = if self.format == Format::Png {
-            self.erase_in_chunks(&mut window)
-        } else {
-            let is_last = self.offset + window.len() as u64 == self.size;
-            let start = if self.offset == 0 { 0 } else { MARGIN_BYTES };
-            let end = if is_last { window.len() } else { WINDOW_BYTES - MARGIN_BYTES };
-            self.erase(&mut window, start..end);
-            if is_last { end } else { end - MARGIN_BYTES }
-        };
-        for (index, (old, new)) in before.chunks(PATCH_BYTES).zip(window.chunks(PATCH_BYTES)).enumerate() {
-            if old != new {
-                let offset = self.offset + (index * PATCH_BYTES) as u64;
-                self.patches.push(Patch { offset, bytes: new.to_vec() });
+        Self(match Format::of(head) {
+            format @ (Format::Photo | Format::Png | Format::Gif) => {
+                Kind::Picture(PictureScan::new(format, size))
             }
+            Format::Movie => Kind::Movie(MovieScan::new(size)),
+            format @ (Format::OtherMedia | Format::Unknown) => Kind::Unexamined(format),
+        })
+    }
+
+    /// The bytes that [`Self::feed`] takes next, until the scan ends.
+    pub(super) fn next_read(&self) -> Option<Range<u64>> {
+        match &self.0 {
+            Kind::Picture(scan) => scan.next_read(),
+            Kind::Movie(scan) => scan.next_read(),
+            Kind::Unexamined(_) => None,
         }
-        self.offset += step as u64;
+    }
+
+    pub(super) fn feed(&mut self, bytes: Vec<u8>) {
+        match &mut self.0 {
+            Kind::Picture(scan) => scan.feed(bytes),
+            Kind::Movie(scan) => scan.feed(&bytes),
+            Kind::Unexamined(_) => {}
+        }
     }
 
     /// Removes the location from a piece of the file that begins at `offset`.
     pub(super) fn apply(&self, offset: u64, piece: &mut [u8]) {
-        if self.format == Format::Gif {
-            return;
-        }
-        for patch in &self.patches {
-            let start = offset.max(patch.offset);
-            let end = (offset + piece.len() as u64).min(patch.offset + patch.bytes.len() as u64);
-            for at in start..end {
-                piece[(at - offset) as usize] = patch.bytes[(at - patch.offset) as usize];
-            }
+        match &self.0 {
+            Kind::Picture(scan) => scan.apply(offset, piece),
+            Kind::Movie(scan) => scan.apply(offset, piece),
+            Kind::Unexamined(_) => {}
         }
     }
 
     pub(super) fn may_keep_location(&self, media_type: &str, is_original: bool) -> bool {
-        let is_unsure = is_original || self.is_incomplete || self.has_given_up();
         let is_any = |prefixes: [&str; 2]| prefixes.iter().any(|prefix| media_type.starts_with(prefix));
-        match self.format {
-            Format::Photo | Format::Png => is_unsure,
-            Format::Gif => is_unsure || !self.patches.is_empty(),
-            Format::OtherMedia => true,
-            Format::Unknown => is_any(["image/", "video/"]) && !is_any(["image/svg", "image/bmp"]),
-        }
-    }
-
-    fn has_given_up(&self) -> bool {
-        self.finds.max(self.patches.len()) > FINDS_MAX
-    }
-
-    /// Runs the eraser of each signature that begins in `starts`.
-    fn erase(&mut self, bytes: &mut [u8], starts: Range<usize>) {
-        for (signature, eraser) in ERASERS {
-            let mut from = starts.start;
-            while let Some(at) = memmem::find(&bytes[from..], signature).map(|found| from + found)
-                && at < starts.end
-                && !self.has_given_up()
-            {
-                self.finds += 1;
-                self.is_incomplete |= eraser(bytes, at).is_none();
-                from = at + 1;
+        match &self.0 {
+            Kind::Picture(scan) => is_original || scan.may_keep_location(),
+            Kind::Movie(scan) => is_original || scan.may_keep_location(),
+            Kind::Unexamined(Format::Unknown) => {
+                is_any(["image/", "video/"]) && !is_any(["image/svg", "image/bmp"])
             }
+            Kind::Unexamined(_) => true,
         }
     }
-
-    /// A PNG's chunk is a big-endian length (4 bytes), a type (4), the content, and a CRC (4) of type and content. Returns where
-    /// the next window begins in this one.
-    fn erase_in_chunks(&mut self, window: &mut [u8]) -> usize {
-        let mut at = 0;
-        while let Some(header) = window.get(at..).and_then(|rest| rest.get(..8))
-            && !self.has_given_up()
-        {
-            let end = (at + 12).saturating_add(big_endian(&header[..4]));
-            let kind = &header[4..];
-            if !kind.iter().all(u8::is_ascii_alphabetic) {
-                self.is_incomplete = true;
-                return end.max(window.len());
-            }
-            if matches!(kind, b"eXIf" | b"exIf" | b"tEXt" | b"iTXt" | b"zTXt" | b"caBX") {
-                match window.get_mut(at + 4..end) {
-                    Some(chunk) => self.erase_in_chunk(chunk),
-                    None if at > 0 => break,
-                    None => self.is_incomplete = true,
-                }
-            }
-            at = end;
-        }
-        if at == 0 { window.len() } else { at }
-    }
-
-    fn erase_in_chunk(&mut self, chunk: &mut [u8]) {
-        self.finds += 1;
-        let (body, checksum) = chunk.split_at_mut(chunk.len() - 4);
-        let before = body.to_vec();
-        // ImageMagick copies each field of EXIF to a chunk of text. Decoders skip the private type that replaces it.
-        if body[4..].starts_with(b"exif:GPS")
-            && !body[4..].starts_with(b"exif:GPSInfo")
-            && !body[4..].starts_with(b"exif:GPSVersion")
-        {
-            body.fill(0);
-            body[..4].copy_from_slice(b"voId");
-        }
-        self.erase(body, 0..before.len());
-        if *body != before {
-            checksum.copy_from_slice(&crc32(body).to_be_bytes());
-        }
-    }
-}
-
-fn crc32(bytes: &[u8]) -> u32 {
-    let shift = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * 0xedb8_8320);
-    !bytes.iter().fold(!0, |crc, &byte| (0..8).fold(crc ^ u32::from(byte), shift))
 }

@@ -1,3 +1,4 @@
+use super::picture::{FINDS_MAX, MARGIN_BYTES, WINDOW_BYTES};
 use super::*;
 
 #[derive(Default)]
@@ -42,8 +43,8 @@ fn vectors() -> impl Iterator<Item = Vector> {
 /// Cleans the bytes piece by piece, and returns whether they may keep a location.
 fn clean(bytes: &mut [u8], piece_bytes: usize) -> bool {
     let mut scan = Scan::new(&bytes[..bytes.len().min(HEAD_BYTES)], bytes.len() as u64);
-    while let Some(offset) = scan.next_offset() {
-        scan.feed(bytes[offset as usize..].chunks(WINDOW_BYTES).next().unwrap().to_vec());
+    while let Some(wanted) = scan.next_read() {
+        scan.feed(bytes[wanted.start as usize..wanted.end as usize].to_vec());
     }
     for (index, piece) in bytes.chunks_mut(piece_bytes).enumerate() {
         scan.apply((index * piece_bytes) as u64, piece);
@@ -84,6 +85,22 @@ fn damaged_file_keeps_its_signature_and_causes_no_panic() {
             }
         }
     }
+}
+
+#[test]
+fn frames_of_a_large_video_are_not_read() {
+    let size: u64 = 5 << 30;
+    let head = [&b"\0\0\0\x01mdat"[..], &size.to_be_bytes()].concat();
+    let mut index = *b"\0\0\0\x1cmoov\0\0\0\x14udta\0\0\0\x0c\xa9xyz+1+2";
+    let mut scan = Scan::new(&head, size + index.len() as u64);
+    assert_eq!(scan.next_read(), Some(0..16));
+    scan.feed(head);
+    while let Some(wanted) = scan.next_read() {
+        scan.feed(index[(wanted.start - size) as usize..(wanted.end - size) as usize].to_vec());
+    }
+    scan.apply(size, &mut index);
+    assert!(index.ends_with(b"free\0\0\0\0"));
+    assert!(!scan.may_keep_location("", false));
 }
 
 #[test]
