@@ -174,16 +174,19 @@ async fn live(
         sent.entry(room.to_string()).or_default().extend(texts);
         sleep(rng.random_range(Duration::ZERO..PAUSE)).await;
         if rng.random_bool(RESTART) {
-            outbox.close().await;
+            outbox.close().await?;
             drop(timelines);
             (outbox, timelines) = begin(&client, &folder, &rooms).await?;
         }
     }
     let drained = timeout(DRAIN_LIMIT, outbox.drained()).await;
     let left = outbox.view();
-    ensure!(drained.is_ok() && left.messages.is_empty(), "{name}: the outbox is not empty: {left:?}");
+    ensure!(
+        matches!(drained, Ok(Ok(()))) && left.messages.is_empty(),
+        "{name}: the outbox is not empty: {left:?}"
+    );
     ensure!(left.problem.is_none(), "{name}: {:?}", left.problem);
-    outbox.close().await;
+    outbox.close().await?;
     Ok(Sent::from([(name, sent)]))
 }
 

@@ -142,7 +142,7 @@ async fn play(cluster: &Arc<tokio::sync::Mutex<Cluster>>, scenario: &Scenario) -
         player.step(step).await.with_context(|| format!("step {number}"))?;
     }
     player.end(scenario).await.context("in the end")?;
-    player.outbox.close().await;
+    player.outbox.close().await?;
     Ok(())
 }
 
@@ -307,7 +307,7 @@ impl Player {
         match word {
             Word::Drained => timeout(2 * LIMIT, self.drained()).await.context("not drained")?,
             Word::Restart => {
-                self.outbox.clone().close().await;
+                self.outbox.clone().close().await?;
                 self.receipt = None;
                 (self.outbox, self.timeline) =
                     begin(&self.link, &self.folder, &self.room, &self.events).await?;
@@ -397,9 +397,10 @@ impl Player {
     /// Waits until nothing is queued, and for the reply to the last publish. The room may deliver a message before that reply.
     /// If the next step held the reply back, the outbox would publish nothing more.
     async fn drained(&mut self) {
-        self.outbox.drained().await;
+        // `end` checks what was refused.
+        drop(self.outbox.drained().await);
         if let Some(receipt) = self.receipt.take() {
-            // A refusal is a reply too. `end` checks what was refused.
+            // A refusal is a reply too.
             drop(receipt.answers().await);
         }
     }
@@ -529,7 +530,7 @@ async fn timeline_shows_the_newest_page_what_is_missing_and_what_is_unread() {
     for n in 0..120 {
         bob.send(&room, data(&json!(n)).unwrap()).unwrap();
     }
-    bob.drained().await;
+    bob.drained().await.unwrap();
 
     let (ann, _anns) = client_of(cluster, "ann").await;
     let timeline = ann.timeline(&room);

@@ -71,11 +71,11 @@ async fn device_and_consumer_continue_after_each_restore_of_one_backup() {
     for text in ["first", "second"] {
         outbox.disconnect();
         outbox.send(&chat(), Data::json_string(text)).unwrap();
-        outbox.close().await;
+        outbox.close().await.unwrap();
         cluster = Cluster::start_restored(Setup::plain(1), place, &[]).await.unwrap();
         outbox = open(&cluster, &device).await;
         timeline = outbox.timeline(&chat());
-        outbox.drained().await;
+        outbox.drained().await.unwrap();
         assert!(outbox.view().messages.is_empty());
         shows(&timeline, &["kept", text]).await;
         let restored = timeline.snapshot().restored.unwrap();
@@ -109,7 +109,7 @@ async fn private_room_that_a_new_cluster_lacks_leaves_the_device_and_stays_missi
         if has_timeline {
             shows(&outbox.timeline(&chat()), &["secret"]).await;
         }
-        outbox.close().await;
+        outbox.close().await.unwrap();
 
         let outbox = open(&cluster, &device).await;
         let receipt = outbox.send(&chat(), Data::json_string("later")).unwrap();
@@ -142,7 +142,7 @@ async fn retry_reaches_the_open_successor_of_a_private_room_only_after_a_rejoin(
     let receipt = outbox.send(&chat(), Data::json_string("for members")).unwrap();
     let id = receipt.ids()[0];
     receipt.await.unwrap_err();
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     let outbox = open(&cluster, &device).await;
     let timeline = outbox.timeline(&chat());
@@ -161,13 +161,13 @@ async fn closed_room_loses_a_redacted_message_and_all_messages_of_a_deleted_room
     let id = receipt.ids()[0];
     say(&outbox, "other text").await;
     shows(&outbox.timeline(&chat()), &["secret", "other text"]).await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     cluster.client().room(chat()).redact(id).await.unwrap();
     assert!(stores(&device, "secret"));
     let outbox = open(&cluster, &device).await;
     until("the redaction", || !stores(&device, "secret")).await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     run(&cluster, &["room", "delete", "chat", "--yes"]).await;
     assert!(stores(&device, "other text"));
@@ -196,7 +196,7 @@ async fn expired_message_leaves_open_and_closed_rooms_unless_the_application_kee
     until("the open room's expiry", || !stores(&device, "secret")).await;
     until("the new retention", || stores(&archive, r#""retain_ms":1"#)).await;
     shows(&kept, &["secret"]).await;
-    keeping.close().await;
-    open(&cluster, &archive).await.close().await;
+    keeping.close().await.unwrap();
+    open(&cluster, &archive).await.close().await.unwrap();
     assert!(!stores(&archive, "secret"));
 }

@@ -2,11 +2,12 @@
 //!
 //! [`queue`] is its content, [`journal`] its folder, [`writer`] the task that keeps the two equal, [`sender`] the task that
 //! publishes a room's messages while there are any. [`shared`] holds the state of these tasks. [`view`] lists the unsent messages,
-//! and [`receipt`] reports their results. [`identity`] keeps users apart, [`edits`] changes stored messages, and [`amend`] unsent
+//! and [`receipt`] and [`drain`] report their results. [`identity`] keeps users apart, [`edits`] changes stored messages, and [`amend`] unsent
 //! ones. docs/sdk-outbox.md specifies all of it.
 
 mod amend;
 mod destination;
+mod drain;
 mod edits;
 mod identity;
 mod journal;
@@ -109,6 +110,7 @@ impl Outbox {
             damage: found.damage,
             ..State::default()
         };
+        state.reported.add(&state.queue);
         state.identify(client.config()).await;
         let shared = Arc::new(Shared {
             client,
@@ -162,15 +164,6 @@ impl Outbox {
     /// As [`Outbox::send_all`].
     pub fn send_together(&self, room: &RoomName, data: Data) -> Result<Receipt, Error> {
         self.shared().send(room, vec![Draft::message(data)], Kind::Together)
-    }
-
-    /// Waits until no message is queued or being sent.
-    pub async fn drained(&self) {
-        let mut changes = self.changes();
-        while !self.shared().state.lock().queue.waiting_rooms().is_empty() {
-            // The sender lives as long as this outbox.
-            let _ = changes.changed().await;
-        }
     }
 
     /// Sends a refused or uncertain message again, with its group and those that belong to it, as one group. `None`: there is no such
@@ -259,12 +252,6 @@ impl Outbox {
     /// Connects again after [`Outbox::disconnect`].
     pub fn connect(&self) {
         self.shared().set_mode(Mode::Online);
-    }
-
-    /// Closes the outbox, for all clones of it: returns when the folder can be opened again. Unsent messages stay there.
-    pub async fn close(self) {
-        self.shared().set_mode(Mode::Closed);
-        self.shared().written.subscribe().wait_for(|written| *written == CLOSED).await.ok();
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::part_indexes::PartIndexes;
 use super::{Identity, KnownLife};
-use crate::Draft;
+use crate::{Draft, Error};
 
 /// Several groups share a publish up to this many bytes. A slow link must be able to send it before the server counts as gone.
 const PUBLISH_BYTES_MAX: usize = 64 << 10;
@@ -116,6 +116,15 @@ pub(super) enum Ended {
     Refused(roomkeeper_protocol::Error),
     /// It may have been stored, so long ago that the server does not know.
     Uncertain,
+}
+
+impl Ended {
+    pub(super) fn error(&self) -> Error {
+        match self {
+            Self::Refused(error) => error.clone().into(),
+            Self::Uncertain => Error::Uncertain,
+        }
+    }
 }
 
 /// See the module.

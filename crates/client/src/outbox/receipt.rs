@@ -117,6 +117,7 @@ impl Shared {
         let current = Arc::new(Mutex::new(group.clone()));
         state.receipts.insert(group.id(), vec![Waiter { group: current.clone(), outcome: resolve }]);
         state.answers.insert(group.id(), answer);
+        state.reported.forget(group.id());
         state.amend(&group);
         if group.kind() == ItemKind::Edit {
             state.discard_replaced_edits(room);

@@ -260,11 +260,7 @@ impl Sender<'_> {
         let mut state = self.shared.state.lock();
         state.queue.end(groups, ended);
         for group in groups {
-            let error = match ended {
-                Ended::Refused(error) => error.clone().into(),
-                Ended::Uncertain => Error::Uncertain,
-            };
-            state.resolve(group, Err(error));
+            state.resolve(group, Err(ended.error()));
         }
         state.amend_all(self.room);
         self.shared.changed(&mut state, self.room);

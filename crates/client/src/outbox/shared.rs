@@ -10,6 +10,7 @@ use roomkeeper_protocol::Data;
 use roomkeeper_types::{MessageId, RoomName};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
+use super::drain::Reported;
 use super::identity::{Identity, Users};
 use super::queue::{Group, Queue};
 use super::receipt::{Receipt, Waiter};
@@ -69,6 +70,7 @@ pub(super) struct State {
     pub(super) answers: HashMap<MessageId, oneshot::Sender<Vec<Bytes>>>,
     /// Rooms whose messages are being sent, and how to wake who does it.
     pub(super) senders: HashMap<RoomName, Arc<Notify>>,
+    pub(super) reported: Reported,
     /// Why a room's last attempt failed.
     pub(super) trouble: HashMap<RoomName, Error>,
     pub(super) timelines: HashMap<RoomName, Weak<Live>>,
@@ -208,7 +210,10 @@ impl Shared {
         match mode {
             Mode::Online => self.resume(),
             Mode::Offline => {}
-            Mode::Closed => self.to_write.notify_one(),
+            Mode::Closed => {
+                self.to_write.notify_one();
+                self.changes.send_replace(());
+            }
         }
     }
 

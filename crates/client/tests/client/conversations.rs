@@ -37,11 +37,11 @@ async fn thread_reply_keeps_its_mentions_over_a_restart_and_commits_nothing() {
     let outbox = offline(folder.path()).await;
     let reply = Draft::message(text("answer")).in_thread(root).mentioning([user("bob"), user("bob")]);
     outbox.submit(&room(), vec![reply]).unwrap().saved().await.unwrap();
-    outbox.close().await;
+    outbox.close().await.unwrap();
     assert!(on_disk(folder.path()).contains(r#""format":4"#), "an older release would drop both");
 
     let outbox = online(&cluster, folder.path()).await;
-    timeout(PATIENCE, outbox.drained()).await.unwrap();
+    timeout(PATIENCE, outbox.drained()).await.unwrap().unwrap();
     let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
     let mentions = Some(Mentions { users: vec![user("bob")], all: false });
     let expected = Attributes::of_message(Some(root), false).mentioning(mentions).staying_in_thread(true);
@@ -69,7 +69,7 @@ async fn timeline_counts_mentions_until_they_are_redacted_or_erased() {
     cluster.append("op", Attributes::of_user(ItemKind::Erasure, user("cy"), Actions::NONE), Data::Withheld);
     shows(&timeline, "- - erasure").await;
     assert_eq!(timeline.snapshot().mentions, 0);
-    outbox.close().await;
+    outbox.close().await.unwrap();
     assert!(!on_disk(folder.path()).contains("secret"));
 }
 

@@ -117,7 +117,7 @@ async fn timeline_folds_edits_and_counts_only_messages_as_unread() {
     shows(&timeline, "c* +1 grant").await;
     let view = timeline.view();
     assert_eq!((view.entries.len(), view.unread), (2, 1));
-    outbox.close().await;
+    outbox.close().await.unwrap();
     shows(&offline(folder.path()).await.timeline(&room()), "c* +1 grant").await;
 }
 
@@ -178,7 +178,7 @@ async fn changes_made_offline_show_at_once_and_are_sent_after_a_restart() {
     let ids = ["a", "secret"].map(|words| say(&cluster, "ann", words));
     let outbox = online(&cluster, folder.path()).await;
     shows(&outbox.timeline(&room()), "a secret").await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     let outbox = offline(folder.path()).await;
     outbox.edit(&room(), ids[0], text("b")).unwrap();
@@ -186,15 +186,15 @@ async fn changes_made_offline_show_at_once_and_are_sent_after_a_restart() {
     outbox.submit(&room(), vec![Draft::message(text("re")).referring_to(ids[0]).quiet()]).unwrap();
     assert_eq!(outbox.attributes(redaction), Some(Attributes::of_target(ItemKind::Redaction, ids[1])));
     shows(&outbox.timeline(&room()), "b*? -? re").await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
     assert!(
         on_disk(folder.path()).contains(r#""format":2"#),
         "an older release would send the edit as a message"
     );
 
     let outbox = online(&cluster, folder.path()).await;
-    outbox.drained().await;
-    outbox.close().await;
+    outbox.drained().await.unwrap();
+    outbox.close().await.unwrap();
     assert!(!on_disk(folder.path()).contains("secret"), "no timeline was open");
     let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
     let expected = [
@@ -203,7 +203,7 @@ async fn changes_made_offline_show_at_once_and_are_sent_after_a_restart() {
         Attributes::of_message(Some(ids[0]), true),
     ];
     assert_eq!(log[2..].iter().map(|item| item.attributes.clone()).collect::<Vec<_>>(), expected);
-    offline(folder.path()).await.close().await;
+    offline(folder.path()).await.close().await.unwrap();
     assert!(on_disk(folder.path()).contains(r#""format":1"#), "an older release can open it again");
 }
 
@@ -238,7 +238,7 @@ async fn untried_messages_are_sent_without_their_former_content() {
     outbox.connect();
     assert_eq!((single.await.unwrap(), edit.await.unwrap()), (vec![Offset(1)], vec![Offset(1)]));
     assert_eq!((group.await.unwrap().len(), replaced.await.unwrap()), (2, vec![Offset(4)]));
-    outbox.drained().await;
+    outbox.drained().await.unwrap();
     shows(&outbox.timeline(&room()), "a b* -").await;
 }
 
@@ -266,7 +266,7 @@ async fn redaction_waits_for_a_message_that_an_earlier_attempt_may_have_stored()
     sent.await.unwrap_err();
     outbox.disconnect();
     outbox.retry(target).unwrap().unwrap();
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     let outbox = online(&cluster, folder.path()).await;
     outbox.disconnect();
@@ -319,7 +319,7 @@ async fn only_one_of_concurrent_retries_and_discards_succeeds() {
     // A large group takes long enough for the calls to overlap.
     let send = |_| outbox.send_all(&room(), vec![text(crate::support::REFUSED); 500]).unwrap().ids()[0];
     let ids: Vec<_> = (0..10).map(send).collect();
-    outbox.drained().await;
+    outbox.drained().await.unwrap_err();
     outbox.disconnect();
     let runtime = tokio::runtime::Handle::current();
     let start = std::sync::Barrier::new(3);
@@ -356,14 +356,14 @@ async fn copy_from_before_a_long_absence_is_dropped_because_the_gap_may_hide_a_r
     let target = say(&cluster, "bob", "secret");
     let outbox = online(&cluster, folder.path()).await;
     shows(&outbox.timeline(&room()), "secret").await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
     redact(&cluster, target);
     for _ in 0..1_100 {
         say(&cluster, "bob", "x");
     }
     let outbox = online(&cluster, folder.path()).await;
     shows(&outbox.timeline(&room()), &["x"; 50].join(" ")).await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
     assert!(!on_disk(folder.path()).contains("secret"));
 }
 
@@ -373,7 +373,7 @@ async fn revoked_token_deletes_the_copy() {
     say(&cluster, "bob", "secret");
     let outbox = online(&cluster, folder.path()).await;
     shows(&outbox.timeline(&room()), "secret").await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     let message = "the token is not valid: it was revoked: ask for a new one";
     cluster.refuse_joins(Some(roomkeeper_protocol::Error::new(ErrorCode::Unauthorized, message)));
@@ -389,7 +389,7 @@ async fn revocation_deletes_the_copy_and_refuses_what_is_unsent() {
     say(&cluster, "bob", "secret");
     let outbox = online(&cluster, folder.path()).await;
     shows(&outbox.timeline(&room()), "secret").await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     let outbox = online(&cluster, folder.path()).await;
     let timeline = outbox.timeline(&room());

@@ -206,7 +206,7 @@ async fn copy_of_a_timeline_keeps_files_until_their_message_is_redacted() {
     shows(&timeline, "a b").await;
     redact(&cluster, removed);
     shows(&timeline, "a -").await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
     let copy = on_disk(folder.path());
     assert!(copy.contains("kept.png") && !copy.contains("secret.png"), "{copy}");
 }

@@ -83,7 +83,7 @@ async fn waiting_mark_is_sent_by_disconnect() {
 #[tokio::test]
 async fn waiting_mark_is_sent_by_close() {
     let (cluster, _folder, outbox, _timeline) = waiting().await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
     assert_eq!(cursor(&cluster), 3);
 }
 
@@ -92,13 +92,13 @@ async fn offline_mark_is_sent_after_a_restart_without_a_timeline() {
     let (cluster, folder) = (FakeCluster::start(1).await, TempDir::new().unwrap());
     let outbox = online(&cluster, folder.path()).await;
     receive(&cluster, &outbox.timeline(&room())).await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     let outbox = offline(folder.path()).await;
     let timeline = outbox.timeline(&room());
     shown(&timeline, |view| view.unread == 1).await;
     timeline.mark_read();
-    outbox.close().await;
+    outbox.close().await.unwrap();
     assert_eq!(cursor(&cluster), 0);
 
     let _outbox = online(&cluster, folder.path()).await;

@@ -112,7 +112,7 @@ async fn folder_belongs_to_one_outbox_at_a_time() {
     let error = Outbox::open(client, folder.path()).await.unwrap_err();
     assert!(matches!(error, StorageError::InUse { .. }), "{error}");
     first.send(&room(), Data::json_string("a")).unwrap();
-    first.close().await;
+    first.close().await.unwrap();
     assert_eq!(texts(&offline(folder.path()).await.view()), ["a"]);
 }
 
@@ -123,7 +123,7 @@ async fn damaged_line_is_reported_and_the_others_are_sent() {
     for text in ["first", "second", "third"] {
         outbox.send(&room(), Data::json_string(text)).unwrap().saved().await.unwrap();
     }
-    outbox.close().await;
+    outbox.close().await.unwrap();
     let path = folder.path().join("outbox.jsonl");
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, text.replace("second", "sEcond")).unwrap();
@@ -134,7 +134,7 @@ async fn damaged_line_is_reported_and_the_others_are_sent() {
         panic!("{:?}", outbox.view());
     };
     assert!(fs::read_to_string(aside).unwrap().contains("sEcond"));
-    outbox.drained().await;
+    outbox.drained().await.unwrap();
     assert_eq!(cluster.stored().len(), 2);
 }
 
@@ -154,7 +154,7 @@ async fn disk_that_fails_is_told_and_written_again_when_it_works() {
     assert!(matches!(view.problem, Some(StorageError::Unusable { .. })), "{view:?}");
     fs::create_dir(&path).unwrap();
     until(&outbox, |view| view.durable).await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
     assert_eq!(offline(&path).await.view().messages.len(), 3);
 }
 
@@ -167,13 +167,13 @@ async fn result_unknown_for_longer_than_the_server_remembers_is_uncertain() {
     cluster.refuse_publishes(true);
     outbox.send(&room(), Data::json_string("unknown")).unwrap();
     until(&outbox, |view| matches!(view.messages[0].state, Delivery::Queued(Some(_)))).await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     cluster.forget(Duration::from_secs(8 * 24 * 3_600));
     cluster.refuse_publishes(false);
     let outbox = online(&cluster, folder.path()).await;
     let view = until(&outbox, |view| matches!(view.messages[0].state, Delivery::Uncertain)).await;
-    outbox.drained().await;
+    assert!(matches!(outbox.drained().await, Err(Error::Uncertain)));
     assert_eq!(cluster.stored().len(), 1, "nothing was sent");
     let receipt = outbox.retry(view.messages[0].id).unwrap().unwrap();
     assert_eq!(receipt.await.unwrap(), [Offset(2)]);
@@ -224,10 +224,10 @@ async fn what_belongs_together_is_stored_or_refused_as_a_whole_also_after_a_rest
     let outbox = offline(folder.path()).await;
     outbox.send(&room(), Data::json_string("a")).unwrap();
     outbox.send_together(&room(), Data::json_string(REFUSED)).unwrap();
-    outbox.close().await;
+    outbox.close().await.unwrap();
     let outbox = offline(folder.path()).await;
     outbox.send_together(&room(), Data::json_string("b")).unwrap();
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     let outbox = online(&cluster, folder.path()).await;
     let are_refused =
@@ -253,8 +253,49 @@ async fn closing_tells_those_who_wait_for_a_result() {
     let folder = tempfile::tempdir().unwrap();
     let outbox = offline(folder.path()).await;
     let receipt = outbox.send(&room(), Data::json_string("a")).unwrap();
-    outbox.close().await;
+    let (drained, closed) = tokio::join!(timeout(PATIENCE, outbox.drained()), outbox.clone().close());
+    closed.unwrap();
+    assert!(matches!(drained.expect("an answer"), Err(Error::Stopped)));
     assert!(matches!(timeout(PATIENCE, receipt).await.expect("an answer"), Err(Error::Stopped)));
+}
+
+#[tokio::test]
+async fn drained_reports_a_refusal_to_all_who_wait_and_not_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = FakeCluster::start(1).await;
+    let outbox = online(&cluster, folder.path()).await;
+    let id = outbox.send(&room(), Data::json_string(REFUSED)).unwrap().ids()[0];
+    let results = tokio::join!(outbox.drained(), outbox.drained());
+    assert!(matches!(results, (Err(Error::Server(_)), Err(Error::Server(_)))), "{results:?}");
+    outbox.drained().await.unwrap();
+
+    outbox.retry(id).unwrap().unwrap().await.unwrap_err();
+    outbox.drained().await.expect_err("the retry was refused before this call");
+    outbox.close().await.unwrap();
+    online(&cluster, folder.path()).await.drained().await.unwrap();
+}
+
+#[tokio::test]
+async fn close_delivers_or_reports_what_the_disk_has_not_taken() {
+    for is_connected in [true, false] {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("outbox");
+        let cluster = FakeCluster::start(1).await;
+        let outbox = online(&cluster, &path).await;
+        outbox.disconnect();
+        fs::remove_dir_all(&path).unwrap();
+        let large = Data::json_string(&"x".repeat(1 << 19));
+        // The open file takes messages until it is written anew.
+        while outbox.send(&room(), large.clone()).unwrap().saved().await.is_ok() {}
+        let unsent = outbox.view().messages.len();
+        if is_connected {
+            outbox.connect();
+            outbox.close().await.unwrap();
+            assert_eq!(cluster.stored().len(), unsent);
+        } else {
+            assert!(matches!(outbox.close().await, Err(StorageError::Unusable { .. })));
+        }
+    }
 }
 
 #[tokio::test]
@@ -283,11 +324,11 @@ async fn own_message_that_was_not_delivered_before_a_restart_is_shown_offline_an
     shown(&timeline, |view| matches!(view.status, TimelineStatus::Live)).await;
     cluster.skip_a_message();
     outbox.send(&room(), Data::json_string("a")).unwrap().await.unwrap();
-    outbox.close().await;
+    outbox.close().await.unwrap();
 
     let outbox = offline(folder.path()).await;
     shown(&outbox.timeline(&room()), |view| time(view) > Some(Timestamp(1))).await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
     let outbox = online(&cluster, folder.path()).await;
     // The fake's clock.
     shown(&outbox.timeline(&room()), |view| time(view) == Some(Timestamp(1))).await;

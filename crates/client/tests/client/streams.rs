@@ -49,11 +49,11 @@ async fn stream_written_offline_keeps_its_steps_and_a_withdrawn_one_leaves_nothi
         stream
     });
     submit(&outbox, Draft::redaction(withdrawn));
-    outbox.close().await;
+    outbox.close().await.unwrap();
     let files = on_disk(folder.path());
     assert!(files.contains(r#""format":3"#) && !files.contains("secret"), "{files}");
 
-    online(&cluster, folder.path()).await.drained().await;
+    online(&cluster, folder.path()).await.drained().await.unwrap();
     let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
     let steps: Vec<_> = log.into_iter().map(|item| item.attributes).collect();
     assert_eq!(steps, [step(StreamStep::Open, None), step(StreamStep::End, Some(kept))]);
@@ -65,7 +65,7 @@ async fn retry_of_a_refused_stream_takes_its_parts_along() {
     cluster.add_feature("pages");
     let outbox = online(&cluster, folder.path()).await;
     let refused = submit(&outbox, Draft::stream(text(REFUSED)));
-    outbox.drained().await;
+    outbox.drained().await.unwrap_err();
     outbox.disconnect();
     submit(&outbox, Draft::end(refused, text("b")));
     let stream = outbox.retry(refused).unwrap().unwrap().ids()[0];
@@ -84,7 +84,7 @@ async fn outbox_numbers_the_parts_of_each_stream_across_a_restart() {
     for stream in [first, second, first, id(1)] {
         submit(&outbox, Draft::part(stream, text("part")));
     }
-    outbox.close().await;
+    outbox.close().await.unwrap();
     let outbox = offline(folder.path()).await;
     submit(&outbox, Draft::end(first, text("end")));
     let indexes: Vec<_> =
@@ -101,7 +101,7 @@ async fn redaction_of_an_unsent_part_leaves_no_gap() {
     let redaction = submit(&outbox, Draft::redaction(part));
     let queued: Vec<_> = outbox.view().messages.iter().map(|message| message.id).collect();
     assert_eq!(queued, [stream, part, redaction]);
-    outbox.close().await;
+    outbox.close().await.unwrap();
     assert!(!on_disk(folder.path()).contains("secret"));
 }
 
@@ -128,7 +128,7 @@ async fn redaction_of_a_stored_message_discards_its_untried_edits_and_parts() {
     }
 
     outbox.connect();
-    outbox.drained().await;
+    outbox.drained().await.unwrap();
     assert_eq!(cluster.stored()[3..], queued[..]);
 }
 
@@ -142,7 +142,7 @@ async fn redaction_removes_the_parts_of_a_stream_from_the_device() {
     redact(&cluster, secret);
     shows(&timeline, "kept kept - -").await;
     assert_eq!(timeline.view().unread, 1);
-    outbox.close().await;
+    outbox.close().await.unwrap();
     let files = on_disk(folder.path());
     assert!(files.contains("kept") && !files.contains("secret"), "{files}");
 

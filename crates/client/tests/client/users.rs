@@ -64,7 +64,7 @@ async fn used_by_ann(cluster: &FakeCluster, folder: &Path) {
     let timeline = outbox.timeline(&room());
     outbox.send(&room(), Data::json_string("note")).unwrap().await.unwrap();
     shown(&timeline, |view| matches!(view.status, TimelineStatus::Live) && lines(view) == ["note"]).await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
 }
 
 #[tokio::test]
@@ -77,19 +77,19 @@ async fn what_ann_wrote_offline_is_hidden_from_bob_and_sent_when_she_returns() {
         let ann = Login::new(offline).open(&nowhere, folder.path()).await;
         let hers = ann.send(&room(), Data::json_string("hers")).unwrap().ids()[0];
         assert_eq!(lines(&loaded(&ann).await.view()), ["note", "hers"]);
-        ann.close().await;
+        ann.close().await.unwrap();
 
         let bob = Login::new(Some("bob")).open(&nowhere, folder.path()).await;
         assert_eq!(lines(&loaded(&bob).await.view()), [""; 0]);
         assert!(bob.view().messages.is_empty() && !bob.discard(hers));
-        bob.close().await;
+        bob.close().await.unwrap();
         let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
         bob.send(&room(), Data::json_string("his")).unwrap().await.unwrap();
-        bob.close().await;
+        bob.close().await.unwrap();
         assert!(!cluster.stored().contains(&hers));
 
         let ann = Login::new(Some("ann")).open(&cluster, folder.path()).await;
-        ann.drained().await;
+        ann.drained().await.unwrap();
         assert_eq!(cluster.stored().last(), Some(&hers));
     }
 }
@@ -99,7 +99,7 @@ async fn message_of_a_user_who_never_connected_is_not_sent_by_the_next_one() {
     let folder = tempfile::tempdir().unwrap();
     let ann = Login::new(Some("ann")).open(&unreachable().await, folder.path()).await;
     ann.send(&room(), Data::json_string("hers")).unwrap();
-    ann.close().await;
+    ann.close().await.unwrap();
     let cluster = FakeCluster::start(1).await;
     let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
     let his = bob.send(&room(), Data::json_string("his")).unwrap();
@@ -132,12 +132,12 @@ async fn message_of_an_unknown_author_is_sent_only_by_a_retry() {
     let folder = tempfile::tempdir().unwrap();
     let ann = Login::new(None).open(&unreachable().await, folder.path()).await;
     let id = ann.send(&room(), Data::json_string("whose?")).unwrap().ids()[0];
-    ann.close().await;
+    ann.close().await.unwrap();
     let cluster = FakeCluster::start(1).await;
     let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
     bob.send(&room(), Data::json_string("his")).unwrap().await.unwrap();
     assert_eq!(cluster.stored().len(), 1);
-    bob.close().await;
+    bob.close().await.unwrap();
     let ann = Login::new(Some("ann")).open(&cluster, folder.path()).await;
     ann.retry(id).unwrap().expect("a refused message").await.unwrap();
     assert_eq!(cluster.stored().len(), 2);
@@ -192,15 +192,15 @@ async fn folder_of_a_release_is_hidden_from_bob_and_sent_when_a_hello_names_its_
     let bob = Login::new(Some("bob")).open(&nowhere, folder.path()).await;
     assert_eq!(texts(&bob.view()), [""; 0]);
     assert_eq!(lines(&loaded(&bob).await.view()), [""; 0]);
-    bob.close().await;
+    bob.close().await.unwrap();
     let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
-    timeout(PATIENCE, bob.drained()).await.expect("a hello");
+    timeout(PATIENCE, bob.drained()).await.expect("a hello").unwrap();
     assert_eq!(cluster.stored(), []);
-    bob.close().await;
+    bob.close().await.unwrap();
     let ann = Login::new(Some("ann")).open(&cluster, folder.path()).await;
-    ann.drained().await;
+    ann.drained().await.unwrap();
     assert_eq!(cluster.stored().len(), 2);
-    ann.close().await;
+    ann.close().await.unwrap();
     let bob = Login::new(Some("bob")).open(&nowhere, folder.path()).await;
     assert_eq!(lines(&loaded(&bob).await.view()), [""; 0]);
 }
