@@ -61,7 +61,7 @@ test("a window follows its options, and shows what is sent", async () => {
   await show(<Thread id={ref} />);
   expect(page.textContent).toBe("reply");
   await show(null);
-  await client.close();
+  await client.close({ discard: true });
 });
 
 test("a window's markRead is not the room's", async () => {

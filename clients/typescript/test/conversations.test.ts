@@ -145,7 +145,7 @@ it("a restricted member keeps the room, and sends again when that is lifted", as
   await expect.poll(() => inbox.getSnapshot().rooms[0]?.restrictedUntil).toBe(until);
   expect((await room.grants()).grants.find((grant) => grant.user === user)?.restrictedUntil).toBe(until);
   const id = theirs.send("muted");
-  await bob.outbox.drained();
+  await expect(bob.outbox.drained()).rejects.toMatchObject({ code: "forbidden" });
   expect(theirs.getSnapshot()).toMatchObject({ status: "live", messages: [{ state: "refused", error: { code: "forbidden" } }] });
   await room.restrict(user, 0);
   bob.outbox.retry(id);

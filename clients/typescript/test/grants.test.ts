@@ -93,13 +93,13 @@ it.each([
   await expect.poll(() => stored(theirs)).toEqual(["secret"]);
   before.disconnect();
   if (isSending) theirs.send("too late");
-  await before.close();
+  await before.close({ discard: true });
   expect(await contentOf(storage)).toContain("secret");
 
   await room.revoke(user);
   const after = await connect(user, { storage });
   await expect.poll(() => contentOf(storage)).not.toContain("secret");
-  await after.outbox.drained();
+  await Promise.allSettled([after.outbox.drained()]);
   const refused = { state: "refused", error: { code: "forbidden", cause: "no_grant", message: expect.stringMatching(/^no grant/) } };
   expect(after.outbox.getSnapshot().messages).toMatchObject(isSending ? [refused] : []);
 });
@@ -169,7 +169,7 @@ it("the server refuses edits of other users' messages, and of redacted ones", as
   room.redact(own);
   await ann.outbox.drained();
   bob.connect();
-  await bob.outbox.drained();
+  await expect(bob.outbox.drained()).rejects.toMatchObject({ code: "forbidden" });
   expect(bob.outbox.getSnapshot().messages.map(({ error }) => error?.code)).toEqual(["forbidden", "gone"]);
   await expect.poll(() => theirs.getSnapshot().items).toMatchObject([{ data: "secret" }, { id: own, redacted: { own: true } }]);
 });

@@ -108,7 +108,7 @@ async function editWithoutDisk(id: string, text: string, { crashes = false } = {
   await pass();
   const journal = () => Object.keys(localStorage).filter((key) => key.includes("journal/"));
   const former = journal();
-  void client.close();
+  void client.close({ discard: true });
   await vi.advanceTimersByTimeAsync(10_000);
   if (crashes) for (const key of journal()) if (!former.includes(key)) localStorage.removeItem(key);
   server.intercept = () => {};

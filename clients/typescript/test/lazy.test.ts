@@ -17,7 +17,7 @@ beforeEach(() => {
 
 function open(connect: boolean, disk = storage): Client {
   const client = createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage: disk, connect });
-  onTestFinished(() => client.close());
+  onTestFinished(() => client.close({ discard: true }));
   return client;
 }
 

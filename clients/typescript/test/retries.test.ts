@@ -23,7 +23,7 @@ beforeEach(() => {
 });
 
 afterEach(async () => {
-  for (const client of clients.splice(0)) await client.close();
+  for (const client of clients.splice(0)) await client.close({ discard: true });
   vi.useRealTimers();
   vi.restoreAllMocks();
 });

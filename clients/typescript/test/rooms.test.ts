@@ -89,7 +89,7 @@ it("messages that belong together are all stored or all refused, also after a re
   const before = connect("ann", offline);
   before.room(name, { together: true }).send("a");
   before.room(name).send("x".repeat(70_000));
-  await before.close();
+  await before.close({ discard: true });
 
   const client = connect("ann", offline);
   const room = client.room(name, { together: true });
@@ -97,12 +97,12 @@ it("messages that belong together are all stored or all refused, also after a re
   const unsent = () => client.outbox.getSnapshot().messages;
   client.connect();
   for (let tries = 0; tries < 2; tries++) {
-    await client.outbox.drained();
+    await expect(client.outbox.drained()).rejects.toMatchObject({ code: "too_large" });
     expect(unsent().map(({ state, error }) => [state, error?.code])).toEqual(Array(3).fill(["refused", "too_large"]));
     expect(await logOf(name)).toEqual([1]);
     client.outbox.retry(unsent()[2]!.id);
   }
-  await client.outbox.drained();
+  await expect(client.outbox.drained()).rejects.toMatchObject({ code: "too_large" });
   expect(await client.outbox.discard(unsent()[1]!.id)).toBe(true);
   expect(unsent()).toEqual([]);
 
@@ -225,7 +225,7 @@ it("a message whose id the server may have forgotten is never sent again silentl
   await storage.write(groups);
   const ann = connect("ann", { storage });
   await until(ann, "online");
-  await ann.outbox.drained();
+  await expect(ann.outbox.drained()).rejects.toMatchObject({ code: "timeout" });
   expect(ann.outbox.getSnapshot().messages).toMatchObject([{ room: trimmed, state: "uncertain" }]);
   expect(await logOf(whole)).toEqual([...numbers(1, 10), "old"]);
   ann.outbox.retry(ann.outbox.getSnapshot().messages[0]!.id);

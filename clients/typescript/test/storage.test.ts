@@ -119,7 +119,7 @@ it("a message sent before the outbox was read goes behind those in it, though th
   first.room(name).sendAll(["c", "d"]);
   const shown = () => first.outbox.getSnapshot().messages.map((message) => message.data);
   await expect.poll(shown).toEqual(["a", "b", "c", "d"]);
-  await first.close();
+  await first.close({ discard: true });
   const second = createClient(options);
   second.room(name).send("e");
   await second.outbox.drained();
@@ -162,7 +162,7 @@ it("a closed client refuses messages, and says so to those who wait for an answe
   const room = client.room(newRoom());
   const question = room.ask("a");
   const ended = expect(question).rejects.toMatchObject({ code: "client_closed" });
-  await client.close();
+  await client.close({ discard: true });
   await ended;
   for (const send of [() => room.send("b"), () => room.sendAll(["b", "c"])]) expect(send).toThrow(RoomkeeperError);
   const closed = { code: "client_closed", retry: false };

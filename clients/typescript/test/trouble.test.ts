@@ -14,7 +14,7 @@ beforeEach(() => {
   node = new FakeNode();
 });
 afterEach(async () => {
-  await Promise.all([client.close(), pass(10_000)]);
+  await Promise.all([client.close({ discard: true }), pass(10_000)]);
   vi.useRealTimers();
   vi.restoreAllMocks();
   vi.unstubAllGlobals();

@@ -223,7 +223,7 @@ describe("storage", () => {
     await close((await stalled()).client);
     await storage.write((await storage.read(BYTES, `${BYTES}\uffff`)).map(([key]) => [key, undefined]));
     const client = connect();
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toMatchObject({ code: "client_storage_damaged" });
     expect([log(), pending(client)[0]!.error?.code]).toEqual([[], "client_storage_damaged"]);
   });
 
@@ -232,9 +232,9 @@ describe("storage", () => {
     const gone = Object.assign(new Blob(["gone"]), { arrayBuffer: () => Promise.reject(new DOMException("deleted", "NotFoundError")) });
     room.send("gone", { files: [gone] });
     room.send("note", { files: [note()] });
-    await settled(client.close());
+    await settled(client.close({ discard: true }));
     const next = connect({ storage: json() });
-    await settled(next.outbox.drained());
+    await expect(settled(next.outbox.drained())).rejects.toMatchObject({ code: "client_storage_damaged" });
     expect([log(), pending(next)[0]?.error?.code]).toEqual([["note secret.txt"], "client_storage_damaged"]);
   });
 
@@ -298,7 +298,7 @@ describe("failures", () => {
     const { client, room } = await page();
     server.intercept = (command) => command === "publish" && losses-- > 0 && server.files.uploads.clear();
     room.send("note", { files: [note()] });
-    await settled(client.outbox.drained());
+    await settled(Promise.allSettled([client.outbox.drained()]));
     expect([log(), pending(client).map(({ error }) => error?.code)]).toEqual([stored, errors]);
   });
 
@@ -343,7 +343,7 @@ describe("failures", () => {
     expect(uploaded().equals(VIDEO)).toBe(true);
     server.replace(undefined);
     room.send("note", { files: [note()] });
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toMatchObject({ code: "not_found" });
     expect([server.current, pending(client)[0]!.error?.code]).toEqual([undefined, "not_found"]);
   });
 
@@ -372,7 +372,7 @@ describe("failures", () => {
       if (command === "publish") throw new Refusal(code);
     };
     const id = room.send("note", { files: [note()] });
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toMatchObject({ code });
     server.intercept = () => {
       throw new Refusal("unavailable", "later", true);
     };
@@ -388,7 +388,7 @@ describe("failures", () => {
     server.files.bytesMax = 5;
     const client = connect();
     client.room("a").send("note", { files: [note()] });
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toMatchObject({ code: "too_large" });
     expect([pending(client)[0]!.error?.code, server.files.calls]).toEqual(["too_large", []]);
     expect(pending(client)[0]!.error).toMatchObject({ cause: "client_file_too_large", file: { index: 0, maxBytes: 5 } });
     expect(() => client.room("a").send("note", { files: [note()] })).toThrow("files[0] has 6 bytes; a file has at most 5");
@@ -398,7 +398,7 @@ describe("failures", () => {
     server.features.pop();
     const { client, room } = await page();
     room.send("note", { files: [note()] });
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toThrow("does not support files");
     expect([log(), pending(client)[0]!.error?.message]).toEqual([[], "the server does not support files: upgrade it"]);
   });
 });
@@ -425,7 +425,7 @@ describe("cancelling", () => {
       for (const user of ["ann", "bob"]) {
         const client = connect({ user, connect: false });
         client.room("a").send("reply", { ref: client.room("a").send(user, { files: [note(user)] }) });
-        await settled(client.close());
+        await settled(client.close({ discard: true }));
       }
       await wipe("ann");
       expect(await fileKeys()).toEqual(["bytes", "group", "group"]);
@@ -443,7 +443,7 @@ describe("cancelling", () => {
       await until(async () => (await fileKeys()).length > 0);
       signIn(`e30.${btoa('{"sub":"ann"}').replaceAll("=", "")}.1`);
       await until(() => server.files.calls.length > 0);
-      await settled(client.close());
+      await settled(client.close({ discard: true }));
       await wipe("bob");
       expect(await fileKeys()).toEqual(["bytes", "group"]);
       await wipe("ann");
@@ -453,10 +453,10 @@ describe("cancelling", () => {
     it("leaves the files of an unknown writer to the user who has retried them", async () => {
       const unknown = createClient({ url: "http://127.0.0.1:9", storage, connect: false });
       const id = unknown.room("a").send("note", { files: [note()] });
-      await settled(unknown.close());
+      await settled(unknown.close({ discard: true }));
       const { client } = await page({ connect: false });
       client.outbox.retry(id);
-      await settled(client.close());
+      await settled(client.close({ discard: true }));
       await wipe("bob");
       expect(await fileKeys()).toEqual(["bytes", "group"]);
     });
@@ -501,7 +501,7 @@ describe("tabs", () => {
     const { client, room } = await page(options);
     server.files.intercept = () => refusal(403, "forbidden");
     const id = room.send("note", { files: [note()] });
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toMatchObject({ code: "forbidden" });
     flow();
     client.outbox.retry(id);
     await settled(client.outbox.drained());
@@ -616,7 +616,7 @@ describe("pictures", () => {
     await pass();
     const saved = await storage.read("", "\uffff");
     finish();
-    await settled(client.close());
+    await settled(client.close({ discard: true }));
     const reloaded = memoryStorage();
     await reloaded.write(saved);
     await settled(connect({ storage: reloaded }).outbox.drained());
@@ -704,7 +704,7 @@ describe("pictures", () => {
     server.files.intercept = () => refusal(409, "conflict");
     const { client, room } = await page();
     const id = room.send("photo", { files: [jpeg] });
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toMatchObject({ code: "conflict" });
     flow();
     client.outbox.retry(id);
     await settled(client.outbox.drained());
@@ -716,7 +716,7 @@ describe("pictures", () => {
     const first = createClient({ url: "http://127.0.0.1:9", storage, connect: false });
     const id = first.room("a").send("photo", { files: [jpeg] });
     await until(() => decode.mock.calls.length > 0);
-    await settled(first.close());
+    await settled(first.close({ discard: true }));
     finish();
     const { client } = await page();
     client.outbox.retry(id);

@@ -22,7 +22,7 @@ afterEach(async () => {
 });
 
 const pass = (ms = 1_000) => vi.advanceTimersByTimeAsync(ms);
-const close = (client: Client) => Promise.all([client.close(), pass(5_000)]);
+const close = (client: Client) => Promise.all([client.close({ discard: true }), pass(5_000)]);
 const shown = (client: Client) =>
   client
     .room("a")

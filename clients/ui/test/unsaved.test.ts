@@ -22,7 +22,7 @@ async function render(children: ReactNode): Promise<{ client: Client; page: HTML
   await act(async () => root.render(createElement(ChatProvider, { client, user: "ann", children })));
   onTestFinished(async () => {
     await act(async () => root.unmount());
-    await client.close();
+    await client.close({ discard: true });
   });
   await act(async () => client.room("a").send({ text: "saved" }));
   return { client, page };

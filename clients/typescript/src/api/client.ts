@@ -76,8 +76,15 @@ export interface Client {
    * and the user's presence ends later. The client calls this itself whenever its page or app is hidden or shown.
    */
   readonly setBackground: (isInBackground: boolean) => void;
-  /** Ends the client. Unsent messages stay on the device, and the next client sends them. This one refuses further messages. */
-  readonly close: () => Promise<void>;
+  /**
+   * Ends the client, which refuses further messages at once. A durable storage keeps the unsent ones, and the next client sends them.
+   * Otherwise this first goes on sending for up to 10 s, and rejects if a message is lost: with its refusal, unless a call has already
+   * reported that, or with `client_closed`. The client is closed in either case.
+   */
+  readonly close: (options?: {
+    /** Gives up the messages that the storage cannot keep: `close` neither waits nor rejects for them. */
+    readonly discard?: boolean;
+  }) => Promise<void>;
   /**
    * Ends the client and deletes its user's data on this device, including unsent messages: check `outbox` first. The user's other tabs
    * become `signed-out`. The data of other users stays. Rejects with `client_storage` if the storage fails or does not answer; you can

@@ -287,7 +287,12 @@ class ClientState {
       },
       setBackground: (isInBackground) => this.#connection.setBackground(isInBackground),
       // A wipe closes the client only if it succeeds, and reports its error to its own caller.
-      close: () => (this.#closing = this.#wiping?.catch(() => this.#close()) ?? this.#close()),
+      close: (options) => {
+        this.#delivery.isClosing = true;
+        const close = () => (options?.discard ? this.#close() : this.#delivery.drain.close(() => this.#close()));
+        this.#closing = this.#wiping?.catch(close) ?? close();
+        return this.#closing;
+      },
       wipe: () =>
         (this.#wiping ??= this.#wipe().catch((error: unknown) => {
           this.#wiping = undefined;

@@ -7,6 +7,7 @@ import { boundTo, endedBy, isPart, NEEDS } from "./group.js";
 import type { Group } from "./group.js";
 import type { Answers } from "./news.js";
 import { isEqual } from "./disk.js";
+import { Drain } from "./drain.js";
 import { continuationOf, currentOf } from "../wire/lineage.js";
 import { repeatRedactions, withLastEdits, withoutEarlyChanges } from "./amend.js";
 import { end, failedParts, OF_ALL, refOf, refuseDependents, retry, stillOpen } from "./changes.js";
@@ -70,6 +71,9 @@ export class Delivery {
   /** Who waits for an answer, by message. */
   readonly #asked = new Map<string, (answer: Json | undefined) => void>();
   readonly uploads: Uploads;
+  readonly drain: Drain;
+  /** Set from the call of `close`, which may still be sending. */
+  isClosing = false;
 
   constructor(
     private readonly queue: Queue,
@@ -80,6 +84,7 @@ export class Delivery {
     private readonly host: DeliveryHost,
   ) {
     queue.store.subscribe(() => tabs.watch());
+    this.drain = new Drain(queue, connection);
     this.uploads = new Uploads(queue, connection, files, {
       canSend: () => this.#canSend(),
       inLife: (group, request) => this.#inLife(group.room, [group], request),
@@ -97,7 +102,7 @@ export class Delivery {
     getSnapshot: () => this.queue.store.getSnapshot(),
     retry: (id) => this.#retry(id),
     discard: (id) => this.queue.discard(id),
-    drained: () => this.#drained(),
+    drained: () => this.drain.drained(),
   };
 
   /** Whether this tab sends: for all, or because no other tab can read its messages. */
@@ -107,7 +112,7 @@ export class Delivery {
 
   /** Queues messages as one group; returns their ids. */
   send(room: string, draft: Draft): readonly string[] {
-    if (this.connection.isClosed) throw closed();
+    if (this.isClosing || this.connection.isClosed) throw closed();
     const needsRoom = this.rooms.mayBePrivate(room) || (this.reached.has(room) && !this.connection.isOnline);
     const group = this.queue.add(room, { ...draft, needsRoom, privateLife: this.rooms.privateLife(room) });
     if (this.connection.isOnline) this.tabs.compete();
@@ -199,6 +204,7 @@ export class Delivery {
         const { failure, isClosed } = this.connection;
         if (group && !group.ended && !isClosed && !failure) return;
         stop();
+        if (group?.ended) this.queue.reported.add([group]);
         if (isClosed) reject(closed());
         else if (group) reject(group.ended ? errorOf(group.ended) : failure);
         else if (last.user !== this.queue.user) reject(otherUser());
@@ -244,6 +250,7 @@ export class Delivery {
     if (!group?.ended) return;
     if (this.connection.isClosed) throw closed();
     const { room } = group;
+    queue.reported.forget(group.id);
     const target = {
       life: rooms.mayBePrivate(room) ? host.deletedLife(room) : undefined,
       needsRoom: rooms.mayBePrivate(room) || this.reached.has(room),
@@ -261,21 +268,6 @@ export class Delivery {
         if (!this.connection.isClosed) this.#retry(id);
       });
     if (this.connection.isOnline) this.tabs.compete();
-  }
-
-  async #drained(): Promise<void> {
-    await this.queue.loaded;
-    return new Promise((resolve, reject) => {
-      const look = () => {
-        const { failure, isClosed } = this.connection;
-        if (this.queue.isDrained) resolve();
-        else if (isClosed || (failure && this.queue.isLoaded)) reject(failure ?? closed());
-        else return;
-        stop();
-      };
-      const stop = this.queue.store.subscribe(look);
-      look();
-    });
   }
 
   /** The waiting groups of a room that need no upload first, in order. */

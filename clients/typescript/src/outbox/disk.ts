@@ -130,6 +130,11 @@ export class Disk {
     return this.#unsaved.rows.has(id) && this.#saved.get(id)?.messages !== messages;
   }
 
+  /** Whether the group outlives this client, unless its next write fails. The journal has no files. */
+  keeps(group: Group): boolean {
+    return this.vault.storage.durable && (!this.lacks(group) || (this.journal.has(group.id) && !group.bytes));
+  }
+
   markStale(keepsContent: boolean): void {
     this.#announced++;
     if (!keepsContent) this.#announcedAtErasure = this.#announced;

@@ -16,6 +16,7 @@ import { boundTo, type Ended, type Group, isSameAuthor, type Signature } from ".
 import { RecentIds } from "./local.js";
 import type { QueueNews, Stored } from "./news.js";
 import { OvertakingEdits } from "./overtaking.js";
+import { Reported } from "./reported.js";
 import { inOrder } from "./table.js";
 import type { Tabs } from "./tabs.js";
 import { type Change, Transaction } from "./transaction.js";
@@ -75,6 +76,8 @@ interface Shown {
 export class Queue {
   readonly disk: Disk;
   readonly store = new Store(() => this.#snapshot());
+  readonly reported = new Reported((id) => this.view.table.get(id));
+  readonly #opened = Date.now();
   /** Whether groups can be sent: those on disk are known, or the disk does not answer. */
   isLoaded = false;
   #loaded: Promise<unknown> | undefined;
@@ -126,6 +129,8 @@ export class Queue {
   reload(): Promise<unknown> {
     this.isLoaded = false;
     this.#loaded = this.load().then(() => {
+      // These have failed for an earlier client.
+      this.reported.ignore(this.view.table.all().filter(({ ended, written }) => ended && written < this.#opened));
       this.isLoaded = true;
       this.review();
     });

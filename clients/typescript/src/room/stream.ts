@@ -36,7 +36,10 @@ export function streamWriter(
       unsent = unsent.filter((item) => queue.get(item));
       // Further parts would follow a hole, or pile up in the outbox.
       const refusal = unsent.map((item) => queue.get(item)?.ended).find(Boolean);
-      if (refusal) throw errorOf(refusal);
+      if (refusal) {
+        queue.reported.ignore(unsent.map((item) => queue.get(item)!));
+        throw errorOf(refusal);
+      }
       if (queue.isWithdrawn(id)) throw new RoomkeeperError("gone", "the message was redacted", false);
       write(data, "part");
     },

@@ -63,7 +63,7 @@ export class Vault {
   #readTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(
-    private readonly storage: Storage,
+    readonly storage: Storage,
     private readonly host: VaultHost,
   ) {
     storage.onLoss?.(() => {

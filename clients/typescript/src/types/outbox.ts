@@ -27,8 +27,9 @@ export interface Outbox extends Readable<OutboxSnapshot> {
   /** Deletes a message and the rest of its group; a stream goes on without such a part. Returns false if an attempt to send it has already begun. */
   readonly discard: (id: string) => Promise<boolean>;
   /**
-   * Resolves when no message is `queued` or `sending`; those that remain in the snapshot are `refused` or `uncertain`. Rejects with a
-   * `RoomkeeperError` if messages wait and the connection is `failed`, `signed-out` or `closed`.
+   * Waits until no message is `queued` or `sending`. Then it rejects with the `error` of a message that is `refused` or `uncertain`, unless
+   * that had failed for an earlier client, or an earlier call has reported it. It also rejects if messages wait and the connection is
+   * `failed`, `signed-out` or `closed`.
    */
   readonly drained: () => Promise<void>;
 }

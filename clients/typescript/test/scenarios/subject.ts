@@ -60,8 +60,12 @@ export class Subject {
     return until(this.#client, status);
   }
 
-  drained(): Promise<void> {
-    return this.#client.outbox.drained();
+  /** A scenario checks its refused messages in the end. */
+  async drained(): Promise<void> {
+    const { outbox } = this.#client;
+    await outbox.drained().catch((error: Error) => {
+      if (!outbox.getSnapshot().messages.some((message) => message.error?.message === error.message)) throw error;
+    });
   }
 
   /** The states that the connection has had. */

@@ -20,7 +20,8 @@ afterEach(async () => {
 });
 
 export const pass = () => vi.advanceTimersByTimeAsync(1_000);
-export const close = (client: Client) => Promise.all([client.close(), pass()]);
+/** The next client finds the unsent messages in `storage`. */
+export const close = (client: Client) => Promise.all([client.close({ discard: true }), pass()]);
 export const disk = async () => JSON.stringify(await storage.read("", "\uffff"));
 export const shown = (room: Room) =>
   room.getSnapshot().items.map((item) => (item.kind === "message" ? item.data : item.redacted ? `(${item.redacted.from})` : item.reason));

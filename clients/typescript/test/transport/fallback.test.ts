@@ -12,7 +12,7 @@ beforeEach(() => {
   proxy = new FakeProxy();
 });
 afterEach(async () => {
-  await Promise.all([...clients.splice(0).map((client) => client.close()), pass(5_000)]);
+  await Promise.all([...clients.splice(0).map((client) => client.close({ discard: true })), pass(5_000)]);
   vi.useRealTimers();
   vi.unstubAllGlobals();
 });

@@ -55,7 +55,7 @@ beforeEach(() => {
   sockets = [];
 });
 afterEach(async () => {
-  await Promise.all([client.close(), pass(5_000)]);
+  await Promise.all([client.close({ discard: true }), pass(5_000)]);
   vi.unstubAllGlobals();
   vi.useRealTimers();
 });

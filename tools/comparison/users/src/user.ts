@@ -100,7 +100,7 @@ export class User {
   }
 
   close(): Promise<void> {
-    return this.#client.close();
+    return this.#client.close({ discard: true });
   }
 
   #see(room: string, offset: number): void {
