@@ -14,7 +14,7 @@ const objectOf = async (kind: string, ...values: string[]) => (await render(...v
 const ROUTE = "httpRoute.enabled=true,httpRoute.host=chat.test,httpRoute.parentRefs[0].name=public";
 
 // `helm upgrade --reuse-values` replaces this chart's defaults with those of the installed one.
-test.each(["62b355e", "c704809", "ef52f7c", "32edbe5"])("the chart renders with the defaults of release %s", async (commit) => {
+test.each(["62b355e", "c704809", "ef52f7c", "32edbe5", "d685c47"])("the chart renders with the defaults of release %s", async (commit) => {
   const [released, upgraded] = [join(folder, commit), join(folder, `${commit}-upgraded`)];
   await unpackRelease(commit, released);
   await run("tar", "-xf", chart, "--strip-components=1", `--one-top-level=${upgraded}`);

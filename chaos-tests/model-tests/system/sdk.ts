@@ -6,7 +6,7 @@ import { vi } from "vitest";
 import { WebSocket } from "ws";
 
 const SDK = resolve(process.env["MODEL_SDK"] ?? join(import.meta.dirname, "../../../clients/typescript/dist"));
-const RELEASED = join(import.meta.dirname, "../../tests/releases/32edbe5/npm/client.js");
+const RELEASED = join(import.meta.dirname, "../../tests/releases/d685c47/npm/client.js");
 
 async function load(): Promise<typeof import("@roomkeeper/client") & typeof import("@roomkeeper/client/node")> {
   return { ...(await import(join(SDK, "index.js"))), ...(await import(join(SDK, "node.js"))) };

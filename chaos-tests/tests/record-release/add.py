@@ -18,14 +18,17 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from release_cluster import ACCESS, Cluster
+from release_cluster import ACCESS, TOKEN_KEY, Cluster
 
 ROOT = Path(__file__).resolve().parents[3]
 RELEASES = ROOT / "chaos-tests/tests/releases"
+HERE = Path(__file__).resolve().parent
 # Outside the clone: cargo would add the clone's flags to the release's, and compile all dependencies again.
 SCRATCH = tempfile.TemporaryDirectory()
 SOURCE = Path(SCRATCH.name) / "source"
-RUST_TESTS = ROOT / "chaos-tests/tests/e2e/smoke/clients.rs"
+
+# The ends of the entry points that Node.js cannot import.
+NOT_FOR_NODE = ("/native/push", "/standalone", "/register", "*", ".js")
 
 RUST_MAIN = """
 #![allow(warnings)]
@@ -38,17 +41,14 @@ async fn main() {
 }
 """
 NODE_MAIN = """
-import { cpSync } from "node:fs";
 import { WebSocket } from "ws";
 import * as sdk from "./clients/typescript/bundle/client.js";
 import { fileStorage } from "@roomkeeper/client/node";
-import { open, run, store } from "./program.js";
+import { run, store } from "./program.js";
 
 const [url, device, key] = process.argv.slice(2);
 const setting = { sdk, options: { url, WebSocket }, key };
 await store(setting, fileStorage(device));
-cpSync(device, `${device}-copy`, { recursive: true });
-await open(setting, fileStorage(`${device}-copy`));
 await run(setting);
 process.exit(0);
 """
@@ -61,11 +61,13 @@ await run({ writer: ai, reader: ai, options: { url: process.argv[2], WebSocket }
 process.exit(0);
 """
 BACKEND_MAIN = """
-import * as backend from "@roomkeeper/backend";
+import * as backend from "./backend-entry.js";
 import { run } from "./backend-program.js";
 
 await run({ writer: backend, reader: backend, url: process.argv[2], key: "site" });
 """
+# `Push` takes only a `Backend` of its own bundle.
+BACKEND_ENTRY = 'export * from "@roomkeeper/backend"; export * from "@roomkeeper/backend/push";'
 UI_MAIN = """
 import { writeFileSync } from "node:fs";
 import * as ui from "@roomkeeper/ui";
@@ -118,9 +120,8 @@ def released_node(binary: Path, folder: Path, settings: dict[str, str] = ACCESS)
         cluster = Cluster(binary, Path(temporary), 1)
         try:
             cluster.start(1, settings=settings)
-            if (folder / "apps").exists():
-                cluster.operate("app", "deploy", str(folder / "apps"))
-                cluster.operate("audit", "enable-proofs")
+            cluster.operate("app", "deploy", str(folder / "apps"))
+            cluster.operate("audit", "enable-proofs")
             yield f"http://{cluster.address(1, 0)}", Path(temporary) / "device"
         finally:
             cluster.kill()
@@ -141,83 +142,15 @@ def add_rust(binary: Path, folder: Path) -> None:
         program = shutil.copy(cache / "target/debug/program", SOURCE)
     with released_node(binary, folder) as (url, device):
         run(program, "store", url, device)
-        if device.exists():
-            shutil.copytree(device, folder / "device", dirs_exist_ok=True)
-        run(program, "run", url, device)
-    with RUST_TESTS.open("a") as tests:
-        tests.write(f'program!(release_{folder.name}, "../../releases/{folder.name}/client.rs");\n')
-
-
-def copy_declarations(file: Path, target: Path, copied: set[Path]) -> dict[str, str]:
-    """Copies a .d.ts file with those it imports. Returns its exports, each with the first line of its declaration."""
-    text = file.read_text()
-    target.mkdir(parents=True, exist_ok=True)
-    # Later releases may add error codes, and an opaque type is equal only to itself.
-    text = re.sub(r"(type ErrorCode =)", r'\1 import("@roomkeeper/client").ErrorCode |', text)
-    text = re.sub(r"interface (App<[^\n]*>) \{\n.*?^\}", r'type \1 = import("@roomkeeper/app").App<On, Views>;', text, flags=re.M | re.S)
-    # Inference subtracts `Record<…>` from `On & Record<…>` only if both sides have the same one. So a released function type that fits
-    # today's becomes today's; one that does not fit stays, and fails the check.
-    today = r'import("@roomkeeper/app").\1'
-    text = re.sub(r"& Record<string, (Handler|View)>", rf"& Record<string, \1 extends {today} ? {today} : \1>", text)
-    # A class with private members is equal only to itself too.
-    text = re.sub(r"^ +(#private|private (?!constructor).*);\n", "", text, flags=re.M)
-    (target / file.name).write_text(text)
-    copied.add(file)
-    exports = {
-        match[2]: match[1] for match in re.finditer(r"^export (?:declare )?((?:class|function|const|interface|type) (\w+).*)", text, re.M)
-    }
-    for statement, names, module in re.findall(r'^(import|export) (?:type )?(\*|\{.*?\}) from "(\..*)\.js"', text, re.M):
-        imported = (file.parent / f"{module}.d.ts").resolve()
-        # Files may import each other.
-        if statement == "import" and imported in copied:
-            continue
-        theirs = copy_declarations(imported, (target / module).resolve().parent, copied)
-        if statement == "export":
-            exports |= theirs if names == "*" else {name: theirs[name] for name in re.findall(r"(\w+)\s*[,}]", names)}
-    return exports
-
-
-def type_arguments(declaration: str) -> str:
-    """Returns `<any, …>` with one argument for each parameter of a generic type, and nothing for another type."""
-    if not re.match(r"\w+ \w+<", declaration):
-        return ""
-    depth = 0
-    arguments = ["any"]
-    for sign in re.findall(r"[][<>(){},]", declaration.replace("=>", "")):
-        depth += (sign in "<([{") - (sign in ">)]}")
-        if depth == 0:
-            break
-        if sign == "," and depth == 1:
-            arguments.append("any")
-    return f"<{', '.join(arguments)}>"
-
-
-def write_exports(packages: dict[Path, dict[str, str]], entries: dict[str, list[str]], npm: Path) -> None:
-    """Writes exports.ts, which compiles only if today's values fit the released types, and today's types have the released members."""
-    imports, values, types = [], [], []
-    for package, modules in packages.items():
-        for specifier, declarations in modules.items():
-            today, file = re.sub(r"\W", "_", specifier.removeprefix("@roomkeeper/")), package / declarations
-            imports.append(f'import * as {today} from "{specifier}";')
-            imports.append(f'import type * as released_{today} from "./{package.name}/{file.name.removesuffix(".d.ts")}.js";')
-            for name, declaration in copy_declarations(file, npm / package.name, set()).items():
-                if declaration.startswith(("interface", "type")):
-                    used = name + type_arguments(declaration)
-                    types.append(f"  Has<{today}.{used}, keyof released_{today}.{used}>,")
-                else:
-                    values.append(f'  "{specifier} {name}": {today}.{name} satisfies typeof released_{today}.{name},')
-    lines = ["// Written by chaos-tests/tests/record-release/add.py.", *imports, f"export const entries = {json.dumps(entries)};"]
-    lines += ["export const values = {", *values, "};", "type Has<Today, Members extends keyof Today> = Members;"]
-    (npm / "exports.ts").write_text("\n".join([*lines, "export type Types = [", *types, "];\n"]))
+        run(program, "run", url, device.parent)
+        shutil.copytree(device, folder / "device")
 
 
 def compile_program(folder: Path, name: str, caller: str) -> Path:
     """Compiles a program of npm/ against the release's packages. Returns the path of a script with the code `caller`."""
     (SOURCE / name).write_text(read_program(folder, f"npm/{name}"))
     (SOURCE / "main.js").write_text(caller)
-    # Releases up to 0.6 have it at the top.
-    base = next(path for path in ("./clients/tsconfig.base.json", "./tsconfig.base.json") if (SOURCE / path).exists())
-    project = {"extends": base, "compilerOptions": {"types": ["node"]}, "files": [name]}
+    project = {"extends": "./clients/tsconfig.base.json", "compilerOptions": {"types": ["node"]}, "files": [name]}
     (SOURCE / "tsconfig.json").write_text(json.dumps(project))
     run_node("tsc", "-p", SOURCE)
     return SOURCE / "main.js"
@@ -234,11 +167,12 @@ def add_ai(binary: Path, folder: Path) -> None:
 
 def add_backend(binary: Path, folder: Path) -> None:
     """Runs npm/backend-program.ts against the release, and keeps a bundle of `@roomkeeper/backend`."""
+    (SOURCE / "backend-entry.js").write_text(BACKEND_ENTRY)
     script = compile_program(folder, "backend-program.ts", BACKEND_MAIN)
     with released_node(binary, folder) as (url, _):
         run_node("node", script, url)
     flags = ["--format", "esm", "--minify", "--platform", "node"]
-    run_node("rolldown", SOURCE / "clients/backend/dist/index.js", *flags, "--file", folder / "npm/backend.js")
+    run_node("rolldown", SOURCE / "backend-entry.js", *flags, "--file", folder / "npm/backend.js")
 
 
 def add_ui(binary: Path, folder: Path) -> None:
@@ -247,7 +181,7 @@ def add_ui(binary: Path, folder: Path) -> None:
     run_node("env", f"--chdir={package}", "node", "scripts/bundle.js")
     script = compile_program(folder, "ui-program.ts", UI_MAIN)
     with released_node(binary, folder) as (url, _):
-        run_node("node", script, url, package / "dist", folder / "npm/ui-device.json", folder.name)
+        run_node("node", script, url, package / "dist", folder / "device-ts/chat.json", folder.name)
 
 
 def check_centrifuge(binary: Path, folder: Path) -> None:
@@ -270,36 +204,52 @@ def add_python(binary: Path, folder: Path) -> None:
     shutil.copy(package, folder / "python")
 
 
-def add_npm(binary: Path, folder: Path) -> None:
-    """Runs npm/program.ts against the release, and keeps what it stored, the bundle and the packages' declarations."""
-    npm, packages, entries = folder / "npm", {}, {}
+def build_packages() -> dict[str, Path]:
+    """Builds the release's npm packages. Returns the file of each entry point."""
+    entries = {}
     (SOURCE / "node_modules/@roomkeeper").mkdir(parents=True)
     # The other packages import the client.
-    for file in sorted(SOURCE.glob("clients/*/package.json"), key=lambda file: file.parent.name != "typescript"):
+    for file in sorted(SOURCE.glob("clients/*/package.json"), key=lambda file: (file.parent.name != "typescript", file)):
         package, manifest = file.parent, json.loads(file.read_text())
         # The console is no library.
         if "exports" not in manifest:
             continue
-        name, exports = manifest["name"], manifest["exports"]
-        (SOURCE / "node_modules" / name).symlink_to(package)
+        (SOURCE / "node_modules" / manifest["name"]).symlink_to(package)
+        if (own := ROOT / package.relative_to(SOURCE) / "node_modules").exists():
+            (package / "node_modules").symlink_to(own)
         if (package / "tsconfig.build.json").exists():
-            run_node("tsc", "-p", package / "tsconfig.build.json", "--removeComments")
-        entries[name] = list(exports)
-        packages[package] = {name + path[1:]: to["types"] for path, to in exports.items() if isinstance(to, dict) and "default" in to}
+            run_node("tsc", "-p", package / "tsconfig.build.json")
+        for path, to in manifest["exports"].items():
+            entries[manifest["name"] + path[1:]] = package / (to if isinstance(to, str) else to.get("default") or to["types"])
+    for script in ("messenger.ts", "browser.ts"):
+        shutil.copy(HERE / script, SOURCE)
+    return entries
+
+
+def write_exports(entries: dict[str, Path], folder: Path) -> None:
+    """Lists each entry point, with those of its values that the release's manual names."""
+    pages = [SOURCE / "README.md", *SOURCE.glob("docs/*.md"), *SOURCE.glob("clients/*/README.md")]
+    words = {word for page in pages if page.name != "changelog.md" for word in re.findall(r"\w+", page.read_text())}
+    exports = {}
+    for entry, file in entries.items():
+        listing = f"console.log(...Object.keys(await import({json.dumps(str(file))})))"
+        is_module = file.suffix == ".js" and not entry.endswith(NOT_FOR_NODE)
+        names = run("node", "--input-type=module", "--eval", listing).split() if is_module else []
+        exports[entry] = [name for name in names if name in words]
+    lines = [f"  {json.dumps(entry)}: {json.dumps(names)}" for entry, names in exports.items()]
+    (folder / "npm/exports.json").write_text("{\n" + ",\n".join(lines) + "\n}\n")
+
+
+def add_client(binary: Path, folder: Path) -> None:
+    """Runs npm/program.ts against the release, and keeps the bundle, and what the SDK stores in folders and in a browser."""
+    devices, bundle = folder / "device-ts", SOURCE / "clients/typescript/bundle/client.js"
+    shutil.rmtree(devices, ignore_errors=True)
     script = compile_program(folder, "program.ts", NODE_MAIN)
-    with released_node(binary, folder) as (url, device):
-        run_node("node", script, url, device, folder.name)
-        shutil.copytree(device, npm / "device", dirs_exist_ok=True)
-    shutil.copy(SOURCE / "clients/typescript/bundle/client.js", npm)
-    if (SOURCE / "clients/ai").exists():
-        add_ai(binary, folder)
-    if (SOURCE / "clients/backend").exists():
-        add_backend(binary, folder)
-    if (SOURCE / "clients/ui").exists():
-        add_ui(binary, folder)
-    if (SOURCE / "docs/centrifuge.md").exists():
-        check_centrifuge(binary, folder)
-    write_exports(packages, entries, npm)
+    with released_node(binary, folder) as (url, _):
+        run_node("node", script, url, devices / "folder", folder.name)
+        run_node("node", SOURCE / "messenger.ts", url, "site", TOKEN_KEY, folder.name, devices / "messenger")
+        run_node("node", SOURCE / "browser.ts", url, bundle, devices / "browser", folder.name)
+    shutil.copy(bundle, folder / "npm")
 
 
 def main() -> None:
@@ -315,20 +265,21 @@ def main() -> None:
     # --touch: see release-binary.sh.
     run("tar", "--extract", "--touch", "--file", "source.tar", cwd=SOURCE)
 
-    if not (folder / "three.tar.gz").exists():
-        run("chaos-tests/tests/record-release/data.py", commit, binary)
+    entries = build_packages()
+    shutil.copytree(SOURCE / "examples/apps", folder / "apps", ignore=shutil.ignore_patterns("*.html", "*.css", "*.js*"), dirs_exist_ok=True)
+
+    run(HERE / "data.py", commit, binary, SOURCE)
     if not (folder / "commands.txt").exists():
-        run("chaos-tests/tests/record-release/interface.py", commit, binary, SOURCE)
-    for app in SOURCE.glob("examples/apps/*.ts"):
-        (folder / "apps").mkdir(exist_ok=True)
-        shutil.copy(app, folder / "apps")
-    if (SOURCE / "clients").exists() and not (folder / "npm/exports.ts").exists():
-        add_npm(binary, folder)
-    if (SOURCE / "clients/python").exists() and not (folder / "python/roomkeeper.zip").exists():
+        run(HERE / "interface.py", commit, binary, SOURCE)
+    if not (folder / "npm/exports.json").exists():
+        for add in (add_client, add_ai, add_backend, add_ui, check_centrifuge):
+            add(binary, folder)
+        write_exports(entries, folder)
+    if not (folder / "python/roomkeeper.zip").exists():
         add_python(binary, folder)
-    if f"release_{commit}" not in RUST_TESTS.read_text():
+    if not (folder / "device").exists():
         add_rust(binary, folder)
-    print(f"{folder.relative_to(ROOT)} is complete. Add {commit} to docs/upgrades.md, run `make verify`, and commit.")
+    print(f"{folder.relative_to(ROOT)} is complete. Continue with the steps in docs/testing.md.")
 
 
 if __name__ == "__main__":

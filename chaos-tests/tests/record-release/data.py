@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Adds the data directories of a release to the tests (docs/testing.md).
 
-    chaos-tests/tests/record-release/data.py COMMIT PATH/TO/roomkeeper
+    chaos-tests/tests/record-release/data.py COMMIT PATH/TO/roomkeeper PATH/TO/SOURCE
 
 Runs the release's binary on loopback, fills small clusters, and writes chaos-tests/tests/releases/COMMIT/*.tar.gz.
 Each archive has stored.json: what was asked of the release, and what it answered. Beside it are the nodes' directories,
@@ -32,6 +32,7 @@ from release_cluster import ACCESS, FIRST_PORT, HOST, OPEN_MS, OPENED_AFTER_S, P
 from release_format4 import Format4, check_follow_ups
 from release_format5 import VERDICT, Format5
 from release_format6 import Format6, record_drill
+from release_format7 import Format7
 
 APP = """
 import { app, tell, value } from "roomkeeper:app";
@@ -96,7 +97,7 @@ class BackendRequest(BaseHTTPRequestHandler):
 class Recording:
     """Fills a cluster in two parts, and collects what the test needs. Both parts use every kind of command."""
 
-    def __init__(self, cluster: Cluster, is_backup: bool = False) -> None:
+    def __init__(self, cluster: Cluster, source: Path, is_backup: bool = False) -> None:
         self.cluster = cluster
         self.rooms = ["chat", "short", "empty"]
         self.stored: dict[str, list[Any]] = {
@@ -107,10 +108,10 @@ class Recording:
         self.has_revocations = cluster.has_command("token", "revoke")
         self.has_format_3 = cluster.has_command("webhook", "add")
         stored_format = cluster.ask("GET", "/v1/cluster").get("format", 0)
-        self.format_6 = Format6(cluster, is_backup) if stored_format >= 6 else None
+        self.format_7 = Format7(cluster, is_backup, source) if stored_format >= 7 else None
+        self.format_6 = Format6(cluster, is_backup) if stored_format == 6 else self.format_7
         self.format_5 = Format5(cluster, is_backup) if stored_format == 5 else self.format_6
         self.format_4 = Format4(cluster) if stored_format == 4 else self.format_5
-        self.begun = time.monotonic()
         self.stored |= {name: [] for name in ("changes", "forbidden", "admin_reads", "erasing")}
 
     def send(self, room: str, user: str, data: list[Any], **fields: int) -> Json:
@@ -129,6 +130,9 @@ class Recording:
         self.cluster.ask("PUT", f"/v1/rooms/{room}", body=body)
 
     def prepare(self) -> None:
+        if self.format_7:
+            self.format_7.prepare()
+        self.begun = time.monotonic()
         self.create("empty")
         self.create("short", options={"retain_messages": 3, "retain_bytes": 4096, "presence": False, "max_members": 7})
         if self.has_apps:
@@ -322,12 +326,14 @@ class Recording:
             summary["backend"] = self.leave_work_open()
         if self.format_4:
             summary["follow_ups"] = self.format_4.follow_ups
+        if self.format_7:
+            summary["format_7"] = self.format_7.stored()
         if time.monotonic() - self.begun > PASSED_MS / 2000:
             sys.exit("data.py: the recording was so slow that its timers may fire before it ends: try again")
         return {"time_s": int(time.time()), "opened_after_s": OPENED_AFTER_S, **summary, **self.stored}
 
 
-def record(cluster: Cluster, is_killed: bool) -> Json:
+def record(cluster: Cluster, source: Path, is_killed: bool) -> Json:
     """A clean stop flushes a node's rows. After kill -9 it has to apply its log again from there.
 
     A single node restarts between the parts. Of three nodes, the third stops between them; in the end the first one stops and the
@@ -335,7 +341,7 @@ def record(cluster: Cluster, is_killed: bool) -> Json:
     restored backup. From format 6 on, the second of three is killed first, during a redaction.
     """
     cluster.start(*range(1, cluster.size + 1))
-    recording = Recording(cluster)
+    recording = Recording(cluster, source)
     if recording.format_4 and is_killed and cluster.size == 1:
         recording.format_4.restore_cluster()
     recording.prepare()
@@ -354,10 +360,10 @@ def record(cluster: Cluster, is_killed: bool) -> Json:
     return stored
 
 
-def record_backup(cluster: Cluster) -> Json:
+def record_backup(cluster: Cluster, source: Path) -> Json:
     """Backs up after each part, so the second backup shares files with the first. Also exports a room of each kind."""
     cluster.start(1)
-    recording = Recording(cluster, is_backup=True)
+    recording = Recording(cluster, source, is_backup=True)
     recording.prepare()
     recording.fill(1)
     cluster.operate("backup", "create", "backup")
@@ -372,6 +378,8 @@ def record_backup(cluster: Cluster) -> Json:
     rooms = ["chat", "short", "empty", "ledger", "counter:1", "team", "long", "forum"]
     if recording.format_4:
         rooms += recording.format_4.EXPORTED
+    if recording.format_7:
+        rooms += recording.format_7.exported()
     return stored | {"exports": {room: cluster.export(room) for room in rooms}}
 
 
@@ -418,6 +426,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("commit", help="the release's commit, which names its folder")
     parser.add_argument("binary", type=Path, help="roomkeeper, built from that commit")
+    parser.add_argument("source", type=Path, help="that commit's files with its built packages, as add.py leaves them")
     args = parser.parse_args()
     target = Path(__file__).resolve().parents[3] / "chaos-tests/tests/releases" / args.commit
     target.mkdir(parents=True, exist_ok=True)
@@ -425,23 +434,23 @@ def main() -> None:
     archives: list[tuple[str, str, int, str, Callable[[Cluster], Json]]] = [
         ("setup", "init", 1, "setup", record_setup),
         ("drill", "outbound", 1, "node*", record_drill),
-        ("backup", "backup", 1, "backup", record_backup),
-        ("one-stopped", "serve", 1, "node*", partial(record, is_killed=False)),
-        ("one-killed", "serve", 1, "node*", partial(record, is_killed=True)),
-        ("three", "serve", 3, "node*", partial(record, is_killed=True)),
+        ("backup", "backup", 1, "backup", partial(record_backup, source=args.source)),
+        ("one-stopped", "serve", 1, "node*", partial(record, source=args.source, is_killed=False)),
+        ("one-killed", "serve", 1, "node*", partial(record, source=args.source, is_killed=True)),
+        ("three", "serve", 3, "node*", partial(record, source=args.source, is_killed=True)),
     ]
     for name, command, size, kept, fill in archives:
         with tempfile.TemporaryDirectory() as temporary:
             folder = Path(temporary)
             cluster = Cluster(args.binary.resolve(), folder, size)
-            if not cluster.has_command(command):
+            archive = target / f"{name}.tar.gz"
+            if archive.exists() or not cluster.has_command(command):
                 continue
             try:
                 stored = fill(cluster)
             finally:
                 cluster.kill()
             (folder / "stored.json").write_text(json.dumps(stored, indent=1, sort_keys=True))
-            archive = target / f"{name}.tar.gz"
             pack(folder, kept, folder / archive.name)
             if "follow_ups" in stored:
                 check_follow_ups(cluster, stored)

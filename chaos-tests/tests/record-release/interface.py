@@ -43,6 +43,7 @@ VALUES += [
 # For settings whose default is unset or empty.
 SETTINGS: dict[str, Any] = {
     "zone": "a",
+    "placement.owner_zones": ["a"],
     "listen.metrics": "127.0.0.1:7703",
     "listen.plain": ["client", "admin", "metrics"],
     **{f"{section}.certificate": "node.example.crt" for section in ("tls", "cluster")},
@@ -277,6 +278,20 @@ admin POST /v1/backup/users/~ann
 admin POST /v1/erasures/~zed {{"revoke_for_ms":600000}}
 admin GET /v1/erasures/~zed
 admin GET /v1/erasures
+admin POST /v1/erasure-previews {{"users":["ann"]}}
+admin POST /v1/scheduled-erasures/~zoe {{"delay_ms":3600000,"revoke_for_ms":600000}}
+admin GET /v1/scheduled-erasures
+admin DELETE /v1/scheduled-erasures/~zoe
+admin PUT /v1/deleted-rooms {{"keeping":true}}
+client DELETE /v1/rooms/e
+admin GET /v1/deleted-rooms?prefix=e&limit=1
+admin POST /v1/deleted-rooms/0-0-0/undelete?as=g
+admin DELETE /v1/deleted-rooms/0-0-0
+admin POST /v1/verification?shard=0
+admin GET /v1/verification?shard=0
+admin PUT /v1/read-only
+admin GET /v1/read-only
+admin DELETE /v1/read-only
 """.strip().splitlines()
 # The last belongs to a collector of traces. Only nodes use the others.
 OTHER_PATHS = {"/v1/link", "/v1/channel", "/v1/mirrors", "/v1/summaries", "/v1/searched-rooms"}

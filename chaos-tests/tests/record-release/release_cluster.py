@@ -46,12 +46,12 @@ OPEN_MS = 24 * 3_600_000
 WAIT_S = 120
 
 
-def token_of(user: str, key: str = "main") -> str:
+def token_of(user: str, key: str = "main", actions: tuple[str, ...] = ("history", "subscribe")) -> str:
     def encode(part: bytes) -> str:
         return base64.urlsafe_b64encode(part).rstrip(b"=").decode()
 
     now = int(time.time())
-    claims = {"sub": user, "iat": now, "exp": now + OPEN_MS // 1000, "scopes": [{"rooms": "*", "actions": ["history", "subscribe"]}]}
+    claims = {"sub": user, "iat": now, "exp": now + OPEN_MS // 1000, "scopes": [{"rooms": "*", "actions": actions}]}
     signed = ".".join(encode(json.dumps(part).encode()) for part in ({"alg": "HS256", "typ": "JWT", "kid": key}, claims))
     return f"{signed}.{encode(hmac.digest(TOKEN_KEYS[key].encode(), signed.encode(), 'sha256'))}"
 

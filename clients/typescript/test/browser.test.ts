@@ -75,10 +75,7 @@ it.each(["navigates", "reloads", "closes"])("a page that %s while another tab bl
   await person.close();
 });
 
-it.each([
-  ["/index.js", true],
-  ["/releases/ef52f7c/npm/client.js", false],
-])("beside a silent sending tab of %s, a discard returns %s", async (sdk, isDone) => {
+it.each(["/index.js", "/previous.js"])("beside a silent sending tab of %s, a discard succeeds", async (sdk) => {
   const options = { url: url(), user: "ann", room: newRoom() };
   const person = await pages.person();
   const sender = await pages.tab(person, { ...options, sdk });
@@ -91,7 +88,7 @@ it.each([
   const writer = await pages.tab(person, { ...options, connect: false });
   const id = await writer.evaluate(() => room.send("secret"));
   await onDisk(writer, "secret");
-  expect(await writer.evaluate((id) => client.outbox.discard(id), id)).toBe(isDone);
+  expect(await writer.evaluate((id) => client.outbox.discard(id), id)).toBe(true);
   await person.close();
 });
 

@@ -18,10 +18,10 @@ import { binaryUnderTest, environmentWithoutSettings, freePorts, listenFlags, No
 import * as today from "../src/index.js";
 import { type Item, READER } from "../src/wire/protocol.js";
 import { RELAXED_TIMERS } from "./support/cluster.js";
+import { PREVIOUS_BUNDLE } from "./support/previous-release.js";
 import { type Seaweed, startSeaweed } from "./support/seaweed.js";
 import { until } from "./support/until.js";
 
-const RELEASED_SDK = "../../../chaos-tests/tests/releases/32edbe5/npm/client.js";
 const ROOMS = Array.from({ length: 12 }, (_, number) => `team-${number}`);
 const DELETED_ROOMS = ["attic-0", "attic-1", "attic-2"];
 const OWN_ROOM = "~ann:notes";
@@ -154,7 +154,7 @@ it("three nodes with 4 shards become six with 16", { timeout: 900_000 }, async (
   await roomkeeper("limit", "set", "--prefix", "team-", "--bytes", "1GB");
   const posted = await addWebhook();
   const ann = await connect(today, "ann");
-  const bob = await connect(await import(RELEASED_SDK), "bob");
+  const bob = await connect(await import(PREVIOUS_BUNDLE), "bob");
   const users = [ann, bob];
   const drained = () => Promise.all(users.map((user) => user.outbox.drained()));
 

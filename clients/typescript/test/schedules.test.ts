@@ -5,6 +5,7 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { type Client, createClient } from "../src/index.js";
 import { FakeRoom, Refusal } from "./support/fake-room.js";
+import { PREVIOUS_BUNDLE } from "./support/previous-release.js";
 import { Actor, SimulatedBrowser } from "./support/simulated-browser.js";
 
 const { SCHEDULE, SCHEDULES, TEST_SEED, TEST_TIER } = process.env;
@@ -12,24 +13,10 @@ const { SCHEDULE, SCHEDULES, TEST_SEED, TEST_TIER } = process.env;
 const COUNT = Number(SCHEDULES ?? (TEST_TIER === "all" ? 1_000 : 40));
 const SEEDS = SCHEDULE ? [Number(SCHEDULE)] : Array.from({ length: COUNT }, (_, at) => Number(TEST_SEED) + at);
 const STEPS = 24;
-const RELEASE = "ef52f7c";
-const sdk = await import(`../../../chaos-tests/tests/releases/${RELEASE}/npm/client.js`);
+const sdk = await import(PREVIOUS_BUNDLE);
 
 type Action = "send" | "edit" | "redact" | "discard" | "retry" | "network" | "disk";
-const USUAL: readonly Action[] = ["send", "send", "edit", "edit", "edit", "redact", "discard", "retry", "retry", "network", "disk"];
-const DELETING: readonly Action[] = [
-  "send",
-  "send",
-  "redact",
-  "redact",
-  "redact",
-  "redact",
-  "redact",
-  "send",
-  "send",
-  "network",
-  "network",
-];
+const ACTIONS: readonly Action[] = ["send", "send", "edit", "edit", "edit", "redact", "discard", "retry", "retry", "network", "disk"];
 
 interface Device {
   readonly lacksLocks?: true;
@@ -39,7 +26,6 @@ interface Device {
   readonly reloads?: true;
   /** A fourth tab runs this release. The user does nothing in it. */
   readonly release?: typeof createClient;
-  readonly actions?: readonly Action[];
 }
 
 interface Tab {
@@ -169,7 +155,7 @@ class Schedule {
     const browser = this.#browser;
     const { client, actor } = tab;
     const room = client.room<Text>("a");
-    const action = browser.pick(this.device.actions ?? USUAL);
+    const action = browser.pick(ACTIONS);
     const message = browser.pick(room.getSnapshot().messages.slice(-3));
     if (action === "network") browser.pick([client.connect, client.disconnect])();
     else if (action === "disk") actor.isDiskFull = !actor.isDiskFull && this.device.fillsUp === true;
@@ -178,8 +164,7 @@ class Schedule {
         id: room.send({ key: this.#intents.length, version: 0 }),
         writer: client,
         editor: browser.pick(this.#tabs),
-        // A tab of a release writes its own copy of a refused message over any correction.
-        needsRetry: browser.random() < 0.25 && !this.device.release,
+        needsRetry: browser.random() < 0.25,
         version: 0,
         isRedacted: false,
         isDiscarded: false,
@@ -226,9 +211,7 @@ class Schedule {
     if (isRedacted) return ["kept after its redaction"];
     const text = (items.findLast(({ ref }) => ref === stored.id)?.content ?? stored.data) as Text;
     if (text.version !== version) return ["old text"];
-    // A tab of a release may publish a deleted message late, from its memory.
-    const hasPlace = (other: Intent) => !(this.device.release && other.isRedacted);
-    const earlier = this.#intents.slice(0, key).filter((other) => other.writer === writer && hasPlace(other));
+    const earlier = this.#intents.slice(0, key).filter((other) => other.writer === writer);
     const hasOvertaken = items.slice(stored.offset).some((item) => earlier.some((other) => other.id === item.id));
     return hasOvertaken && !needsRetry ? ["out of order"] : [];
   }
@@ -248,7 +231,7 @@ it.each<[string, Device]>([
   ["reloads and a large outbox", { reloads: true, isLarge: true }],
   ["reloads", { reloads: true }],
   ["reloads and a disk that fills up", { reloads: true, fillsUp: true }],
-  ["a paused tab of release ef52f7c", { release: sdk.createClient }],
+  ["a paused tab of the previous release", { release: sdk.createClient }],
 ])("with %s, every schedule ends as the user intended", { timeout: 1_800_000 }, async (_, device) => {
   expect(await violations(createClient, device, SEEDS)).toEqual([]);
 });
@@ -257,15 +240,11 @@ it("a message from the journal does not overtake an earlier one that a blocked d
   expect(await violations(createClient, { reloads: true }, [730_789])).toEqual([]);
 });
 
-it("an edit arrives although a tab of a release applied it in its memory and was paused", async () => {
-  expect(await violations(createClient, { release: sdk.createClient }, [15_010_784, 15_011_330])).toEqual([]);
-});
-
-it("a redaction arrives although a tab of a release applied it in its memory, or sent it too early", async () => {
-  expect(await violations(createClient, { release: sdk.createClient, actions: DELETING }, [631, 219])).toEqual([]);
-});
-
-it("the schedules find the faults of release ef52f7c, whose tabs decide from their memory", async () => {
+it("the schedules find an SDK that reports a discard without doing it", async () => {
+  const create: typeof createClient = (options) => {
+    const client = createClient(options);
+    return { ...client, outbox: { ...client.outbox, discard: async () => true } };
+  };
   const seeds = Array.from({ length: 30 }, (_, seed) => seed);
-  expect(await violations(sdk.createClient, {}, seeds)).not.toEqual([]);
+  expect(await violations(create, {}, seeds)).toContainEqual(expect.stringContaining("sent after its discard"));
 });

@@ -1,7 +1,8 @@
-/** Which tab sends, and tabs of releases beside today's, with a paused clock. */
+/** Which tab sends, and tabs of the previous release beside today's, with a paused clock. */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { Client, Storage } from "../src/index.js";
 import { page, pass, server, shown, unsent } from "./support/fake-device.js";
+import { PREVIOUS_BUNDLE } from "./support/previous-release.js";
 import { log, note, settled, shared, until, video } from "./support/with-files.js";
 
 it.each([true, false])("one tab sends, however long it takes; Web Locks: %s", async (hasLocks) => {
@@ -100,9 +101,9 @@ it("a page that unloads before its transaction has read saves its changes, and d
   expect(log()).toEqual(["kept"]);
 });
 
-describe.each(["62b355e", "c704809", "ef52f7c"])("beside a tab of release %s", (release) => {
+describe("beside a tab of the previous release", () => {
   async function releasedTab(storage: Storage, connect: boolean): Promise<Client> {
-    const sdk = await import(`../../../chaos-tests/tests/releases/${release}/npm/client.js`);
+    const sdk = await import(PREVIOUS_BUNDLE);
     const client: Client = sdk.createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage, connect });
     onTestFinished(() => client.close());
     await pass();
@@ -131,22 +132,5 @@ describe.each(["62b355e", "c704809", "ef52f7c"])("beside a tab of release %s", (
     released.connect();
     await pass();
     expect(log()).toEqual(["one"]);
-  });
-
-  it("that has begun an attempt and not written it yet, a discard fails and a redaction goes to the server", async () => {
-    const storage = shared();
-    let resumed = Promise.resolve();
-    await releasedTab({ ...storage, write: (entries) => resumed.then(() => storage.write(entries)) }, true);
-    const { client, room } = await page({ storage });
-    let resume = (): void => {};
-    resumed = new Promise((resolve) => (resume = resolve));
-    const id = room.send("text");
-    await pass();
-    expect(await client.outbox.discard(id)).toBe(false);
-    room.redact(id);
-    await pass();
-    resume();
-    await settled(client.outbox.drained());
-    expect([shown(room), unsent(client)]).toEqual([["(ann)"], []]);
   });
 });

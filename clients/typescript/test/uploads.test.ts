@@ -32,8 +32,6 @@ import {
 const progress = (client: Parameters<typeof pending>[0]) => pending(client)[0]?.files?.[0]?.progress;
 const flow = () => (server.files.intercept = () => undefined);
 const storesBytes = (entries: readonly Entry[]) => entries.some(([key, value]) => key.startsWith(BYTES) && value);
-const released = (release: string): Promise<{ createClient: typeof createClient }> =>
-  import(`../../../chaos-tests/tests/releases/${release}/npm/client.js`);
 
 function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-files-"));
@@ -415,10 +413,10 @@ describe("cancelling", () => {
     expect(server.files.uploads.size).toBe(how === "wipe" ? 1 : 0);
   });
 
-  describe.each(["today", "62b355e", "c704809"])("a wipe by the SDK of %s", (release) => {
+  describe("a wipe", () => {
     async function wipe(user: string): Promise<void> {
       const options = { url: "http://127.0.0.1:9", user, storage, connect: false };
-      await settled((release === "today" ? connect(options) : (await released(release)).createClient(options)).wipe());
+      await settled(connect(options).wipe());
     }
 
     it("deletes the files of its user, and keeps those of another", async () => {
@@ -525,27 +523,6 @@ describe("tabs", () => {
     await settled(client.outbox.drained());
     expect([log(), pending(client), await fileKeys()]).toEqual([[], [], []]);
   });
-
-  it.each(["89fa779", "62b355e", "c704809"])(
-    "a sending tab of release %s leaves the message and its reply to a newer one",
-    async (release) => {
-      const sdk = await released(release);
-      const options = { url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage: shared() };
-      const tabs = [sdk.createClient(options)];
-      await pass();
-      const { client, room } = await page(options);
-      server.files.stallAt(0);
-      room.send("reply", { ref: room.send("note", { files: [note()] }) });
-      await until(() => server.files.calls.length === 2);
-      tabs.push(sdk.createClient(options));
-      await pass();
-      expect([log(), tabs.map((tab) => tab.outbox.getSnapshot())]).toEqual([[], tabs.map(() => ({ messages: [], durable: false }))]);
-      flow();
-      await settled(client.outbox.drained());
-      expect(log()).toEqual(["note secret.txt", "reply"]);
-      for (const tab of tabs) await close(tab);
-    },
-  );
 });
 
 describe("descriptions", () => {

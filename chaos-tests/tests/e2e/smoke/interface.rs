@@ -1,16 +1,14 @@
-//! The claim: **today's binary has every command, flag, setting, route and metric of every release.**
+//! The claim: **today's binary has every command, flag, setting, route and metric of the previous release.**
 //! `chaos-tests/tests/record-release/interface.py` recorded them in `tests/releases`.
 
-use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
 use chaos_tests::cluster::Cluster;
 use chaos_tests::probe::{http, text_at};
 use chaos_tests::scratch::Scratch;
-use futures::future::join_all;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -20,11 +18,9 @@ const LIMIT: Duration = Duration::from_secs(120);
 const S3_VARIABLES: &str =
     "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\nAWS_ENDPOINT_URL=http://127.0.28.1:28100";
 
-fn releases() -> Vec<PathBuf> {
-    let listed = fs::read_dir("tests/releases").unwrap();
-    let releases: Vec<_> = listed.map(|release| release.unwrap().path().canonicalize().unwrap()).collect();
-    assert!(releases.len() >= 2, "releases are missing: {releases:?}");
-    releases
+/// A recorded list of the previous release.
+fn recorded(name: &str) -> PathBuf {
+    Path::new("tests/releases/d685c47").join(name).canonicalize().unwrap()
 }
 
 /// A folder with the certificates and keys that recorded flags and settings name.
@@ -56,10 +52,8 @@ impl Shell {
 /// variables of its flags. `--help` ends the command after its arguments are parsed.
 #[test]
 fn commands_and_flags_are_accepted() {
-    let files: Vec<_> =
-        releases().iter().map(|release| fs::read_to_string(release.join("commands.txt")).unwrap()).collect();
     let (shell, mut faults) = (Shell::new(), Vec::new());
-    for line in files.iter().flat_map(|file| file.lines()).collect::<BTreeSet<_>>() {
+    for line in fs::read_to_string(recorded("commands.txt")).unwrap().lines() {
         let (args, notes) = line.split_once("# ").unwrap();
         let mut notes = notes.split(' ');
         let required: usize = notes.next().unwrap().parse().unwrap();
@@ -82,27 +76,21 @@ fn commands_and_flags_are_accepted() {
 #[test]
 fn settings_are_accepted_in_a_file_and_in_the_environment() {
     let shell = Shell::new();
-    for release in releases() {
-        let (file, env) = (release.join("settings.toml"), release.join("settings.env"));
-        shell.run(["config", "check", "--config", file.to_str().unwrap()], S3_VARIABLES).unwrap();
-        let checked = shell.run(["config", "check"], &(fs::read_to_string(&env).unwrap() + S3_VARIABLES));
-        assert!(checked.is_ok(), "{}: {checked:?}", env.display());
-    }
+    let file = recorded("settings.toml");
+    shell.run(["config", "check", "--config", file.to_str().unwrap()], S3_VARIABLES).unwrap();
+    let env = fs::read_to_string(recorded("settings.env")).unwrap();
+    shell.run(["config", "check"], &(env + S3_VARIABLES)).unwrap();
 }
 
 #[tokio::test]
 async fn routes_answer_and_metrics_are_served() {
-    let check = async |release: PathBuf| {
-        let (cluster, mut faults) = (Cluster::start(1).await.unwrap(), Vec::new());
-        let deadline = Instant::now() + LIMIT;
-        for line in fs::read_to_string(release.join("routes.txt")).unwrap().lines() {
-            faults.extend(check_route(&cluster, line, deadline).await.err());
-        }
-        let metrics = fs::read_to_string(release.join("metrics.txt")).unwrap();
-        faults.extend(check_metrics(&cluster, &metrics, deadline).await);
-        faults.into_iter().map(|fault| format!("{}: {fault}", release.display())).collect::<Vec<_>>()
-    };
-    let faults = join_all(releases().into_iter().map(check)).await.concat();
+    let (cluster, mut faults) = (Cluster::start(1).await.unwrap(), Vec::new());
+    let deadline = Instant::now() + LIMIT;
+    for line in fs::read_to_string(recorded("routes.txt")).unwrap().lines() {
+        faults.extend(check_route(&cluster, line, deadline).await.err());
+    }
+    let metrics = fs::read_to_string(recorded("metrics.txt")).unwrap();
+    faults.extend(check_metrics(&cluster, &metrics, deadline).await);
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { freePorts } from "../../../../tools/launcher.js";
 import { parseDuration } from "../support/duration.js";
 import { launchChromium } from "../support/launch.js";
+import { PREVIOUS_BUNDLE } from "../support/previous-release.js";
 import { Site } from "../support/site.js";
 import { token } from "../support/tokens.js";
 import { countOutcomes, findUnexercised } from "./checker.js";
@@ -24,7 +25,7 @@ const RUN_MS_MAX = DURATION_MS + parseDuration("20m");
 const FOLDER = new URL(`../../../../chaos-runs/browsers-${DURATION_MS === 0 ? "short" : "soak"}-${TEST_SEED}`, import.meta.url);
 /** This user's device runs the previous release's SDK. */
 const RELEASED_USER = "bob";
-const RELEASED_SDK = new URL("../../../../chaos-tests/tests/releases/32edbe5/npm/client.js", import.meta.url);
+
 
 async function startCluster(recorder: Recorder): Promise<Cluster> {
   const cluster = new Cluster(await freePorts(), recorder.folder);
@@ -42,7 +43,7 @@ async function openDevices({ nodes }: Cluster, recorder: Recorder): Promise<Devi
   const browser = await launchChromium();
   onTestFinished(() => browser.close());
   const open = async (user: string, index: number): Promise<Device> => {
-    const sdk = user === RELEASED_USER ? fileURLToPath(RELEASED_SDK) : undefined;
+    const sdk = user === RELEASED_USER ? PREVIOUS_BUNDLE : undefined;
     const site = await Site.serve<ChatOptions, Chat>(new URL("page.ts", import.meta.url), sdk);
     onTestFinished(() => site.close());
     const proxies = nodes.map(({ port }) => new TcpProxy(port));

@@ -6,6 +6,7 @@ import type { Browser, BrowserContext, Page } from "playwright-core";
 import { expect } from "vitest";
 import type { Client, ClientOptions, Room } from "../../src/index.js";
 import { launchChromium } from "./launch.js";
+import { PREVIOUS_BUNDLE } from "./previous-release.js";
 
 declare global {
   /** In the pages: a client, its room, and the module. */
@@ -54,8 +55,8 @@ export class Pages {
   static async open(): Promise<Pages> {
     const server = createServer((request, response) => {
       if (request.url === "/") return void response.setHeader("content-type", "text/html").end(PAGE);
-      const folder = request.url?.startsWith("/releases/") ? "../../../../chaos-tests/tests" : "../../dist";
-      readFile(new URL(`${folder}${request.url}`, import.meta.url)).then(
+      if (request.url === "/blank") return void response.setHeader("content-type", "text/html").end();
+      readFile(request.url === "/previous.js" ? PREVIOUS_BUNDLE : new URL(`../../dist${request.url}`, import.meta.url)).then(
         (file) => response.setHeader("content-type", "text/javascript").end(file),
         () => response.writeHead(404).end(),
       );
@@ -72,7 +73,14 @@ export class Pages {
     return person;
   }
 
-  /** `sdk` is the path of a release's bundle, to use in place of today's SDK. */
+  /** A page of the same site, without a client. */
+  async blank(person: BrowserContext): Promise<Page> {
+    const page = await person.newPage();
+    await page.goto(`http://127.0.0.1:${(this.server.address() as AddressInfo).port}/blank`);
+    return page;
+  }
+
+  /** With the `sdk` "/previous.js", the page runs the previous release's bundle. */
   async tab(person: BrowserContext, options: ClientOptions & { room: string; sdk?: string }): Promise<Page> {
     const { port } = this.server.address() as AddressInfo;
     const page = await person.newPage();

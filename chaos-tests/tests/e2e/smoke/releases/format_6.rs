@@ -10,13 +10,11 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Opened, archives, compile_clock, unpack};
+use super::{Opened, archives_since, compile_clock, unpack};
 
 /// How many parts of a stream one step of a redaction rewrites.
 const PARTS_PER_STEP: u64 = 128;
 const DRILL: &str = "drill.tar.gz";
-/// The releases before format 6.
-const EARLIER: &[&str] = &["324a01a", "89fa779", "62b355e", "c704809", "ef52f7c"];
 
 /// The redaction of a long stream, which lost its quorum after some of its steps.
 #[derive(Deserialize)]
@@ -36,13 +34,6 @@ pub(super) async fn await_redaction(opened: &Opened) {
     opened.await_fields(&opened.client("ann"), &path, &json!({ "bytes": final_bytes })).await;
 }
 
-fn archives_since_format_6(name: &str) -> Vec<PathBuf> {
-    let mut found = archives(name);
-    found.retain(|archive| !EARLIER.iter().any(|commit| archive.ends_with(Path::new(commit).join(name))));
-    assert!(!found.is_empty(), "no release has {name}");
-    found
-}
-
 fn list(folder: &Path) -> Vec<PathBuf> {
     let listed = fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
     listed.map(|entry| entry.unwrap().path()).collect()
@@ -57,7 +48,7 @@ fn is_table_of_heap(file: &Path) -> bool {
 #[test]
 fn nodes_have_a_heap_and_search_filters() {
     for name in ["one-stopped.tar.gz", "one-killed.tar.gz", "three.tar.gz"] {
-        for archive in archives_since_format_6(name) {
+        for archive in archives_since(6, name) {
             let (folder, _) = unpack::<super::Stored>(&archive);
             let node = folder.path().join("node1");
             let has_heap = list(&node.join("data")).iter().any(|file| is_table_of_heap(file));
@@ -71,7 +62,7 @@ fn nodes_have_a_heap_and_search_filters() {
 
 #[test]
 fn three_nodes_have_an_unfinished_redaction() {
-    for archive in archives_since_format_6("three.tar.gz") {
+    for archive in archives_since(6, "three.tar.gz") {
         let (_, stored) = unpack::<super::Stored>(&archive);
         let Redaction { parts, entries, .. } = stored.redaction.unwrap();
         assert!((1..parts / PARTS_PER_STEP).contains(&entries), "{}", archive.display());
@@ -82,7 +73,7 @@ fn three_nodes_have_an_unfinished_redaction() {
 async fn drill_stays_paused_until_it_is_resumed() {
     let folder = Scratch::new().unwrap();
     let clock = compile_clock(&folder);
-    for archive in archives_since_format_6(DRILL) {
+    for archive in archives_since(6, DRILL) {
         let mut opened = Opened::unpack(&archive, &clock).await;
         opened.start().await;
         opened.await_fields(&opened.admin, "/v1/outbound", &json!({ "paused": true })).await;

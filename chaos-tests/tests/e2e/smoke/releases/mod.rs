@@ -10,8 +10,11 @@
 mod backend;
 mod bucket;
 mod chat;
+mod devices;
 mod follow_ups;
 mod format_6;
+mod format_7;
+mod people;
 mod setup;
 
 use std::collections::BTreeMap;
@@ -39,7 +42,8 @@ const OPENED_AFTER_S: i64 = 3_600;
 const BACKUP: &str = "backup.tar.gz";
 /// The format of each release's cluster when today's code has opened it.
 const OPENED_FORMAT: u32 = 7;
-const RELEASES: usize = 6;
+/// The commits of 0.1 and every later release.
+const RELEASES: [&str; 7] = ["324a01a", "89fa779", "62b355e", "c704809", "ef52f7c", "32edbe5", "d685c47"];
 
 /// Nobody is suspected. Elections stay short, since every group needs one; a request that meets another one is repeated.
 const TIMERS: [(&str, &str); 5] = [
@@ -77,6 +81,7 @@ struct Stored {
     chat: chat::Stored,
     backend: Option<backend::Pending>,
     redaction: Option<format_6::Redaction>,
+    format_7: Option<format_7::Stored>,
     #[serde(default)]
     follow_ups: Vec<follow_ups::FollowUp>,
     /// By room.
@@ -223,13 +228,13 @@ impl Opened {
         self.ask_at(&self.client(user), Method::POST, &format!("/v1/rooms/{room}/{what}"), &body).await.body
     }
 
-    /// Waits until a node's answer has these fields.
-    async fn await_fields(&self, client: &Http, path: &str, fields: &Value) {
+    /// Waits until a node's answer has these fields, and returns it.
+    async fn await_fields(&self, client: &Http, path: &str, fields: &Value) -> Value {
         let begun = Instant::now();
         loop {
             let answer = client.get(path).await.unwrap().body;
             if contains(&answer, fields) {
-                return;
+                return answer;
             }
             assert!(begun.elapsed() < LIMIT, "{}: {path}: {answer} lacks {fields}", self.name);
             tokio::time::sleep(PAUSE).await;
@@ -476,6 +481,7 @@ async fn check_opened(mut opened: Opened, prepare: impl AsyncFn(&Opened)) {
     chat::check(&opened).await;
     follow_ups::check(&opened).await;
     format_6::await_redaction(&opened).await;
+    format_7::check(&opened).await;
     if let Some(backend) = &backend {
         backend.check(&opened).await;
     }
@@ -487,6 +493,7 @@ async fn check_opened(mut opened: Opened, prepare: impl AsyncFn(&Opened)) {
     opened.check_copies(&copies).await;
     opened.finish_upgrade().await;
     chat::check_pages(&opened).await;
+    format_7::check_own_rooms(&opened).await;
     // The logs now have entries of the release and of today, and both are applied again. Three nodes would show no more,
     // and wait for elections.
     if opened.stored.nodes == 1 {
@@ -512,13 +519,12 @@ fn compile_clock(folder: &Scratch) -> PathBuf {
 
 /// The archives of this name of all releases, except those that predate backups and `init`.
 fn archives(name: &str) -> Vec<PathBuf> {
-    let earlier: &[&str] =
-        if matches!(name, BACKUP | setup::ARCHIVE) { &["324a01a", "89fa779"] } else { &[] };
-    let releases: Vec<_> =
-        fs::read_dir("tests/releases").unwrap().map(|release| release.unwrap().path()).collect();
-    assert!(releases.len() >= RELEASES, "releases are missing: {releases:?}");
-    let later = releases.iter().filter(|release| !earlier.iter().any(|commit| release.ends_with(commit)));
-    later.map(|release| release.join(name)).collect()
+    archives_since(if matches!(name, BACKUP | setup::ARCHIVE) { 3 } else { 1 }, name)
+}
+
+/// The archives of this name, from the release of that format on.
+fn archives_since(format: usize, name: &str) -> Vec<PathBuf> {
+    RELEASES[format - 1..].iter().map(|commit| Path::new("tests/releases").join(commit).join(name)).collect()
 }
 
 async fn check_releases(name: &str, prepare: impl AsyncFn(&Opened)) {

@@ -1,4 +1,0 @@
-import type { Client, ClientOptions } from "./types.js";
-export * from "./exports.js";
-export declare function createClient(options?: ClientOptions): Client;
-//# sourceMappingURL=index.d.ts.map

@@ -1,8 +1,0 @@
-export * from "./errors.js";
-export type * from "./types.js";
-export { appRoom } from "./app.js";
-export type * from "./app.js";
-export { createClient } from "./client.js";
-export { indexedDbStorage } from "./indexeddb.js";
-export { memoryStorage } from "./memory.js";
-//# sourceMappingURL=index.d.ts.map

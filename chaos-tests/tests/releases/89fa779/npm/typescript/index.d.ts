@@ -1,5 +1,0 @@
-export * from "./errors.js";
-export type * from "./types.js";
-export { createClient } from "./client.js";
-export { indexedDbStorage } from "./indexeddb.js";
-export { memoryStorage } from "./memory.js";

@@ -1,2 +1,0 @@
-import type { Storage } from "./types.js";
-export declare function memoryStorage(): Storage;
