@@ -55,6 +55,8 @@ impl Expected {
             Bug::GapAfterResume => Self { scenario: "readers", invariant: "I6" },
             Bug::WrongUnread => Self { scenario: "readers", invariant: "I38" },
             Bug::DownloadIgnoresSince => Self { scenario: "chat", invariant: "I33" },
+            Bug::DroppedBlockEvent => Self { scenario: "chat", invariant: "I41" },
+            Bug::OlderBlocksWin => Self { scenario: "chat", invariant: "I42" },
         }
     }
 
