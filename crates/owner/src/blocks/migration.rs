@@ -61,12 +61,10 @@ impl Step {
             let Some(options) = read::life(rows, life)?.map(|info| info.options) else { continue };
             if (options.retain_ms, options.retain_messages, options.retain_bytes) != (None, Some(count), None)
             {
-                let change = OptionsChange {
-                    retain_ms: Some(None),
-                    retain_messages: Some(Some(count)),
-                    retain_bytes: Some(None),
-                    max_members: None,
-                };
+                let mut change = OptionsChange::default();
+                change.retain_ms = Some(None);
+                change.retain_messages = Some(Some(count));
+                change.retain_bytes = Some(None);
                 step.limits.push(SetOptions { room: room.clone(), life: None, change });
             }
             step.lists.extend(blocker_of(&room).map(|_| room));

@@ -147,7 +147,7 @@ pub(super) enum Invitation {
 /// The publish that stores this list, unless another one was stored since it was read.
 fn replacement(list: &StoredList) -> Publish {
     let mut publish = publish_of([(MessageId::from_random(rand::random()), list.encode())], Some(list.life));
-    publish.messages[0].attributes = Some(Box::new(Attributes { is_quiet: true, ..Attributes::default() }));
+    publish.messages[0].attributes = Some(Box::new(Attributes::of_message(None, true)));
     Publish { expect: Some(list.next), ..publish }
 }
 
