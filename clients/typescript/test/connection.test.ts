@@ -20,7 +20,7 @@ async function clientOf(serve: (socket: WebSocket) => void): Promise<Client> {
   await new Promise((resolve) => server.once("listening", resolve));
   const client = createClient({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, user: "ann", WebSocket });
   ends.push(
-    () => client.close(),
+    () => client.close({ discard: true }),
     () => server.close(),
   );
   return client;

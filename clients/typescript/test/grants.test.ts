@@ -75,7 +75,7 @@ it("a grant that allows only reading keeps the room open", async () => {
   const theirs = open(bob, name);
   theirs.presence.subscribe(() => {});
   theirs.send("refused");
-  await bob.outbox.drained();
+  await expect(bob.outbox.drained()).rejects.toMatchObject({ code: "forbidden" });
   room.send("more");
   await expect.poll(() => stored(theirs)).toEqual(["secret", "more"]);
   expect(theirs.getSnapshot().status).toBe("live");

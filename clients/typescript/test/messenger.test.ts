@@ -8,7 +8,7 @@ import { allReady, url } from "./support/nodes.js";
 
 const clients: Client[] = [];
 beforeEach(allReady);
-afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())));
+afterEach(() => Promise.all(clients.splice(0).map((client) => client.close({ discard: true }))));
 
 function start(user: string, options: ClientOptions = {}) {
   const client = createClient({ url: url(1), user, WebSocket, ...options });

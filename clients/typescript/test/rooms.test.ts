@@ -7,7 +7,7 @@ import { newRoom, stored, until } from "./support/data.js";
 import { allReady, createRoom, itemsOf, killNode, logOf, url } from "./support/nodes.js";
 
 const clients: Client[] = [];
-afterAll(() => Promise.all(clients.map((client) => client.close())));
+afterAll(() => Promise.all(clients.map((client) => client.close({ discard: true }))));
 afterEach(allReady);
 
 function connect(user: string, options: ClientOptions = {}): Client {

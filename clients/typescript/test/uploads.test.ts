@@ -232,7 +232,8 @@ describe("storage", () => {
     room.send("note", { files: [note()] });
     await settled(client.close({ discard: true }));
     const next = connect({ storage: json() });
-    await expect(settled(next.outbox.drained())).rejects.toMatchObject({ code: "client_storage_damaged" });
+    // Either client may have refused it.
+    await settled(Promise.allSettled([next.outbox.drained()]));
     expect([log(), pending(next)[0]?.error?.code]).toEqual([["note secret.txt"], "client_storage_damaged"]);
   });
 

@@ -81,10 +81,12 @@ export interface Client {
    * Otherwise this first goes on sending for up to 10 s, and rejects if a message is lost: with its refusal, unless a call has already
    * reported that, or with `client_closed`. The client is closed in either case.
    */
-  readonly close: (options?: {
-    /** Gives up the messages that the storage cannot keep: `close` neither waits nor rejects for them. */
-    readonly discard?: boolean;
-  }) => Promise<void>;
+  readonly close: {
+    /** `discard` gives up the messages that the storage cannot keep: `close` neither waits nor rejects for them. */
+    (options: { readonly discard?: boolean }): Promise<void>;
+    // A signature of its own, so that `close` fits wherever a listener is expected.
+    (): Promise<void>;
+  };
   /**
    * Ends the client and deletes its user's data on this device, including unsent messages: check `outbox` first. The user's other tabs
    * become `signed-out`. The data of other users stays. Rejects with `client_storage` if the storage fails or does not answer; you can

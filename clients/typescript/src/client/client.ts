@@ -287,7 +287,7 @@ class ClientState {
       },
       setBackground: (isInBackground) => this.#connection.setBackground(isInBackground),
       // A wipe closes the client only if it succeeds, and reports its error to its own caller.
-      close: (options) => {
+      close: (options?: { discard?: boolean }) => {
         this.#delivery.isClosing = true;
         const close = () => (options?.discard ? this.#close() : this.#delivery.drain.close(() => this.#close()));
         this.#closing = this.#wiping?.catch(close) ?? close();
