@@ -4,7 +4,7 @@ import { createClient } from "../src/index.js";
 
 const client = createClient({ url: "http://127.0.0.1:9", user: "ann", connect: false });
 const room = client.room<unknown>("a");
-afterAll(() => client.close());
+afterAll(() => client.close({ discard: true }));
 
 it.each<[string, unknown]>([
   ["this Uint8Array", new Uint8Array([1])],

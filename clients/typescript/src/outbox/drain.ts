@@ -32,14 +32,18 @@ export class Drain {
     if (obstacle) throw obstacle;
   }
 
-  /** Sends what the storage cannot keep, then calls `end`, and rejects if messages are lost. Otherwise it calls `end` at once. */
+  /** Sends what the storage cannot keep, then calls `end`, and rejects if messages are lost. If none wait, it calls `end` at once. */
   async close(end: () => Promise<void>): Promise<void> {
     const { queue, connection } = this;
     const isNew = queue.reported.watch();
-    const isOver = () =>
-      !["connecting", "online", "waiting"].includes(connection.state.getSnapshot().status) ||
-      queue.view.all().every((group) => group.ended || queue.disk.keeps(group));
-    if (!isOver()) await within(this.#until(isOver), CLOSE_MS);
+    const maySend = () => ["connecting", "online", "waiting"].includes(connection.state.getSnapshot().status);
+    if (maySend() && !queue.isEmpty) {
+      // Only the write tells what the storage keeps.
+      await queue.disk.commit();
+      const isSafe = (group: Group) => group.ended || queue.disk.keeps(group);
+      const sent = this.#until(() => !maySend() || queue.view.all().every(isSafe));
+      await within(sent, CLOSE_MS);
+    }
     const cause = connection.state.getSnapshot().error;
     await end();
     // This includes the groups of a user who has signed out.
