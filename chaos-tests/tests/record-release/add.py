@@ -178,7 +178,8 @@ def add_backend(binary: Path, folder: Path) -> None:
 def add_ui(binary: Path, folder: Path) -> None:
     """Runs npm/ui-program.ts in Chromium against the release, and keeps what the chat wrote to `localStorage`."""
     package = SOURCE / "clients/ui"
-    run_node("env", f"--chdir={package}", "node", "scripts/bundle.js")
+    for step in ("emoji.js", "bundle.js"):
+        run("node", f"scripts/{step}", cwd=package)
     script = compile_program(folder, "ui-program.ts", UI_MAIN)
     with released_node(binary, folder) as (url, _):
         run_node("node", script, url, package / "dist", folder / "device-ts/chat.json", folder.name)
@@ -266,7 +267,9 @@ def main() -> None:
     run("tar", "--extract", "--touch", "--file", "source.tar", cwd=SOURCE)
 
     entries = build_packages()
-    shutil.copytree(SOURCE / "examples/apps", folder / "apps", ignore=shutil.ignore_patterns("*.html", "*.css", "*.js*"), dirs_exist_ok=True)
+    shutil.copytree(
+        SOURCE / "examples/apps", folder / "apps", ignore=shutil.ignore_patterns("*.html", "*.css", "*.js*"), dirs_exist_ok=True
+    )
 
     run(HERE / "data.py", commit, binary, SOURCE)
     if not (folder / "commands.txt").exists():

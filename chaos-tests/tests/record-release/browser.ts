@@ -4,7 +4,10 @@
  *
  *     node browser.ts URL BUNDLE FOLDER COMMIT
  */
+import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { Client, Room } from "@roomkeeper/client";
 import { chromium, type Page } from "playwright-core";
@@ -76,7 +79,8 @@ function readEntries(page: Page): Promise<{ version: number; entries: unknown[] 
   return page.evaluate(async () => {
     const resultOf = <T>(request: IDBRequest<T>) => new Promise<T>((resolve) => (request.onsuccess = () => resolve(request.result)));
     async function encode(value: unknown): Promise<unknown> {
-      if (value instanceof Blob) return { $blob: btoa(String.fromCharCode(...new Uint8Array(await value.arrayBuffer()))), type: value.type };
+      if (value instanceof Blob)
+        return { $blob: btoa(String.fromCharCode(...new Uint8Array(await value.arrayBuffer()))), type: value.type };
       if (Array.isArray(value)) return Promise.all(value.map(encode));
       if (typeof value !== "object" || value === null) return value;
       if (Object.getPrototypeOf(value) !== Object.prototype) throw new TypeError(`browser.ts cannot keep a ${value.constructor.name}`);
@@ -90,15 +94,18 @@ function readEntries(page: Page): Promise<{ version: number; entries: unknown[] 
   });
 }
 
+const site = createServer(({ url }, response) => {
+  const isBundle = url === "/bundle.js";
+  response.setHeader("content-type", isBundle ? "text/javascript" : "text/html").end(isBundle ? readFileSync(bundle) : "");
+});
+await once(site.listen(0, "127.0.0.1"), "listening");
 const executablePath = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
 const browser = await chromium.launch({ executablePath, args: ["--no-proxy-server"] });
 mkdirSync(folder, { recursive: true });
 for (const [content, leave] of Object.entries(CONTENTS)) {
   const page = await browser.newPage();
   page.setDefaultTimeout(120_000);
-  await page.route(`${url}/page`, (route) => route.fulfill({ contentType: "text/html", body: "<!doctype html>" }));
-  await page.route(`${url}/bundle.js`, (route) => route.fulfill({ contentType: "text/javascript", body: readFileSync(bundle) }));
-  await page.goto(`${url}/page`);
+  await page.goto(`http://127.0.0.1:${(site.address() as AddressInfo).port}`);
   const name = `${content}-${release}`;
   await page.evaluate(`import("/bundle.js").then(({ createClient }) => {
     globalThis.client = createClient({ url: "${url}", user: "ann", connect: false });
@@ -111,3 +118,4 @@ for (const [content, leave] of Object.entries(CONTENTS)) {
   await page.close();
 }
 await browser.close();
+site.close();

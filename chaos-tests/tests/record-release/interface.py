@@ -39,6 +39,8 @@ VALUES += [
     "mentions",
     "retry",
     "file",
+    "0-0-0",
+    "on",
 ]
 # For settings whose default is unset or empty.
 SETTINGS: dict[str, Any] = {

@@ -19,7 +19,8 @@ const PUSH_SERVICE = "http://127.0.28.1:28100";
 const [url, site, secret, key, folder] = process.argv.slice(2) as [string, string, string, string, string?];
 const [user, foe, friend] = ["ada", "ben", "cy"].map((name) => `${name}-${key}`) as [string, string, string];
 const backend = new Backend({ url, user: site, key: new SigningKey(secret, { secret: true, kid: "main" }), timeoutMs: 120_000 });
-const connect = (user: string, options?: Pick<ClientOptions, "storage">) => createClient({ url, user, token: () => backend.token(user, ["dm:*", "group:*"]), ...options });
+const connect = (user: string, options?: Pick<ClientOptions, "storage">) =>
+  createClient({ url, user, token: () => backend.token(user, ["dm:*", "group:*"]), ...options });
 
 async function say(user: string, rooms: string[]): Promise<void> {
   const client = connect(user);

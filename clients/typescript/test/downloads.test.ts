@@ -1,8 +1,8 @@
 /** Reading files, and what the device keeps of them, with a paused clock. */
 import { resolveObjectURL } from "node:buffer";
 import { expect, it, vi } from "vitest";
-import type { createClient, Room } from "../src/index.js";
-import { close, connect, disk, filler, page, pass, server, storage } from "./support/fake-device.js";
+import type { Room } from "../src/index.js";
+import { connect, disk, filler, page, pass, server, storage } from "./support/fake-device.js";
 import { refusal } from "./support/fake-files.js";
 import { note, pending, settled } from "./support/with-files.js";
 
@@ -178,15 +178,16 @@ it("a download leaves a frozen node together with the connection", async () => {
   expect(await (await settled(download)).text()).toBe("secret");
 });
 
-it.each([0, 5])("a message that a release has stored without its files is read again, %i messages back", async (later) => {
-  const released: { createClient: typeof createClient } = await import(`../../../chaos-tests/tests/releases/${"c704809"}/npm/client.js`);
-  const before = released.createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage });
-  before.room("a").subscribe(() => {});
-  await pass();
+it.each([0, 5])("a message that release 0.4 has stored without its files is read again, %i messages back", async (later) => {
   post();
   filler(later);
-  await pass();
-  await close(before);
+  const life = "1-1-1";
+  await storage.write([
+    ['r/"ann"a', { read: 0, life, current: { life, created: 1, access: "token" }, isOpen: true, user: "ann" }],
+    ...server.items.map(
+      (item) => [`m/"ann"a/${String(item.offset).padStart(16, "0")}`, { ...item, life, ...(item.files && { files: [] }) }] as const,
+    ),
+  ]);
   expect(await disk()).toContain('"files":[]');
   const { room } = await page();
   for (let pages = 0; pages < 2; pages++) await settled(room.loadOlder());

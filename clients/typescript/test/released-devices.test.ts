@@ -162,7 +162,13 @@ describe("a folder", () => {
     await poll(ann.grantedRooms).toMatchObject({ rooms: [line] });
     const window = room.window();
     // Other messages overtake those with files.
-    const lines = () => poll(window, ({ messages }) => messages.filter(({ state }) => state === "stored").map(describe).sort());
+    const lines = () =>
+      poll(window, ({ messages }) =>
+        messages
+          .filter(({ state }) => state === "stored")
+          .map(describe)
+          .sort(),
+      );
     await lines().toEqual(["question menu.txt @user"]);
 
     ann.connect();
@@ -212,13 +218,17 @@ describe("a browser", () => {
   }
 
   let pages: Pages;
-  beforeAll(async () => void (pages = await Pages.open()));
+  beforeAll(async () => {
+    pages = await Pages.open();
+  });
   afterAll(() => pages.close());
 
   /** Runs in a page. */
   async function restore(file: string): Promise<void> {
     const decode = (_: string, value: { $blob?: string; type: string } | null) =>
-      value?.$blob === undefined ? value : new Blob([Uint8Array.from(atob(value.$blob), (sign) => sign.charCodeAt(0))], { type: value.type });
+      value?.$blob === undefined
+        ? value
+        : new Blob([Uint8Array.from(atob(value.$blob), (sign) => sign.charCodeAt(0))], { type: value.type });
     const { version, entries, localStorage: items }: Stored = JSON.parse(file, decode);
     Object.assign(localStorage, items);
     const opening = indexedDB.open("roomkeeper-ann", version);

@@ -231,7 +231,8 @@ it.each<[string, Device]>([
   ["reloads and a large outbox", { reloads: true, isLarge: true }],
   ["reloads", { reloads: true }],
   ["reloads and a disk that fills up", { reloads: true, fillsUp: true }],
-  ["a paused tab of the previous release", { release: sdk.createClient }],
+  // The release's bundle cannot use the simulated transactions, and tabs of one site never differ in that.
+  ["a paused tab of the previous release", { release: sdk.createClient, hasOwnStorage: true }],
 ])("with %s, every schedule ends as the user intended", { timeout: 1_800_000 }, async (_, device) => {
   expect(await violations(createClient, device, SEEDS)).toEqual([]);
 });

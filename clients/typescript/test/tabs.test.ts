@@ -1,7 +1,7 @@
 /** Which tab sends, and tabs of the previous release beside today's, with a paused clock. */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { Client, Storage } from "../src/index.js";
-import { page, pass, server, shown, unsent } from "./support/fake-device.js";
+import { page, pass, server, unsent } from "./support/fake-device.js";
 import { PREVIOUS_BUNDLE } from "./support/previous-release.js";
 import { log, note, settled, shared, until, video } from "./support/with-files.js";
 

@@ -26,7 +26,6 @@ const FOLDER = new URL(`../../../../chaos-runs/browsers-${DURATION_MS === 0 ? "s
 /** This user's device runs the previous release's SDK. */
 const RELEASED_USER = "bob";
 
-
 async function startCluster(recorder: Recorder): Promise<Cluster> {
   const cluster = new Cluster(await freePorts(), recorder.folder);
   onTestFinished(() => cluster.close());
