@@ -390,6 +390,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         | Command::FenceApp(_)
         | Command::FenceReadOnly(_)
         | Command::Blocks(_)
+        | Command::Membership(_)
         | Command::SetOptions(_)
         | Command::Trim(_)
         | Command::Index(_)

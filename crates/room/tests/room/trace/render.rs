@@ -43,6 +43,7 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
         Outcome::Staged { life } => format!("staged {life}"),
         Outcome::Discarded { index, reason } => format!("discarded at record {index}: {reason}"),
         Outcome::Granted { .. }
+        | Outcome::MembershipChanged
         | Outcome::Erased { .. }
         | Outcome::PartlyErased { .. }
         | Outcome::Described

@@ -103,6 +103,7 @@ impl Model {
             Command::DeleteAndReport(..) | Command::FenceApp(_) | Command::FenceReadOnly(_) => {
                 unreachable!("the crate that submits it tests it")
             }
+            Command::Membership(_) => unreachable!("`chat/membership.rs` tests it"),
             Command::Blocks(_) => unreachable!("`chat/blocks.rs` tests it"),
             Command::Index(_) => unreachable!("`chat/pages.rs` tests it"),
             Command::CreateConversation(_)
