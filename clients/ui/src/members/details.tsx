@@ -1,12 +1,11 @@
 /** A group's name and members. */
 import type { Line } from "@roomkeeper/client/messenger";
 import { useClient, useGrants, useMessenger } from "@roomkeeper/react";
-import { type FormEvent, useEffect, useLayoutEffect, useRef, useState } from "react";
+import { type FormEvent, useLayoutEffect, useRef, useState } from "react";
 
 import { useChat } from "../context.js";
 import { Dialog } from "../dialog.js";
 import { explain, useAction } from "../errors.js";
-import { useLatest } from "../latest.js";
 import { Icon, IconButton, Loading, Problem } from "../parts.js";
 import { usePeople } from "../people.js";
 import { isManagerOf, textOf, useHeading } from "../rooms.js";
@@ -56,13 +55,6 @@ export function GroupDetails({ line, send, onClose }: { line: Line; send: SendRe
   // The dialog focuses its first field, which on a phone would cover the members with a keyboard.
   const content = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => content.current!.parentElement!.querySelector("button")!.focus(), []);
-
-  // An operator's erasure appoints no successor. The backend knows whether this group should have one.
-  const lacksManager = status === "live" && !grants.some(({ actions }) => actions.includes("manage"));
-  const latestSend = useLatest(send);
-  useEffect(() => {
-    if (lacksManager) latestSend.current({ type: "appoint", room }).catch(console.warn);
-  }, [lacksManager, latestSend, room]);
 
   async function leave(): Promise<void> {
     await send({ type: "leave", room });
