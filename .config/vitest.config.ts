@@ -77,8 +77,12 @@ function isSelected({ test }: TestProjectInlineConfiguration): boolean {
 
 const ROOT = join(import.meta.dirname, "..");
 const CLUSTER = "clients/typescript/test/support/cluster.ts";
+const SEED = join(ROOT, "clients/typescript/test/support/seed.ts");
+const IDLE_CHECK = join(ROOT, "clients/typescript/test/support/idle.ts");
 const BROWSER_CHAOS = "clients/typescript/test/chaos";
 const SCENARIOS = "clients/typescript/test/scenarios/node.test.ts";
+/** The tests of these projects end with the check that idle clients write nothing. */
+const USES_SDK_SOURCE = ["client", "scenarios", "standalone", "ui"];
 const testsIn = (folder: string) => [`${folder}/**/*.test.{ts,tsx,js,mjs}`];
 
 export default defineConfig(({ mode }) => {
@@ -102,7 +106,7 @@ export default defineConfig(({ mode }) => {
       hookTimeout: 300_000,
       expect: { poll: { timeout: 60_000, interval: 20 } },
       env: { TEST_SEED: seed, TEST_TIER: isAll ? "all" : "quick" },
-      setupFiles: join(ROOT, "clients/typescript/test/support/seed.ts"),
+      setupFiles: [SEED, ...(USES_SDK_SOURCE.includes(name) ? [IDLE_CHECK] : [])],
       ...test,
       exclude: [...defaultExclude, ...(test.exclude ?? []), ...(isAll ? [] : SLOW)],
     },

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { WebSocket } from "ws";
 import { type Client, type ClientOptions, createClient, memoryStorage } from "../src/index.js";
+import { RETAINED } from "../src/messenger/settings.js";
 import { hiddenIn, type Line, membershipChanges, messengerOf, wasErased, withoutHidden } from "../src/messenger.js";
 import { newRoom } from "./support/data.js";
 import { allReady, url } from "./support/nodes.js";
@@ -166,6 +167,23 @@ it("the own room stays bounded, and loses no pin, however often two devices togg
   await away.client.close();
   const fresh = start(user);
   await expect.poll(() => rooms.map((room) => fresh.line(room)?.isPinned)).toEqual([true, false, true]);
+});
+
+it("a device that pins one room after the other loses no pin, and repeats them rarely", async () => {
+  const { user, ann } = await setUp([{}]);
+  const inbox = ann.client.room(`~${user}:inbox`);
+  const rooms = Array.from({ length: 220 }, (_, n) => `group:${n}`);
+  for (const room of rooms) {
+    ann.pin(room, true);
+    const { id } = inbox.getSnapshot().messages.at(-1)!;
+    await expect
+      .poll(() => inbox.getSnapshot().messages.find((message) => message.id === id)?.state ?? "stored", { interval: 1 })
+      .toBe("stored");
+  }
+  const { messages } = inbox.getSnapshot();
+  expect(messages.length).toBeLessThan(rooms.length + 5);
+  const retained = messages.slice(-RETAINED).flatMap(({ data }) => (data as { entries: string[][] }).entries);
+  expect(new Set(retained.filter(([setting]) => setting === "pin").map(([, room]) => room))).toEqual(new Set(rooms));
 });
 
 it("a block hides a user in groups, and closes a direct conversation without hiding its past", async () => {

@@ -2,7 +2,8 @@
  * A user's pins, archive marks and waiting mutes, in their own room `~USER:inbox`.
  *
  * Each message has `entries`, and of a key's entries the latest wins, in any order of arrival. The room keeps only its newest RETAINED
- * messages, so a device repeats each entry that still counts when it is half that old. A repetition keeps its time, and undoes nothing.
+ * messages, so when an entry that still counts is half that old, a device repeats all that count. A repetition keeps its time, and undoes
+ * nothing.
  */
 import type { Client } from "../api/client.js";
 import type { Room } from "../api/room.js";
@@ -14,6 +15,10 @@ export const RETAINED = 200;
 const ENTRIES_PER_MESSAGE = 250;
 /** Beyond this, the entries of rooms that the inbox lacks are not repeated. Below it they stay: another token may show those rooms. */
 const ENTRIES_MAX = 2000;
+/** The least time between two repetitions, unless the user changes something in between. It bounds them whatever the room contains. */
+const REPEAT_PAUSE_MS = 60_000;
+/** A later time could not be beaten by adding a fraction. */
+const TIME_MAX = 2 ** 50;
 
 /** The value `null` removes the setting. */
 type Entry = readonly [setting: string, room: string, value: Json, time: number];
@@ -21,7 +26,8 @@ type Entry = readonly [setting: string, room: string, value: Json, time: number]
 const keyOf = (setting: string, room: string): string => `${setting} ${room}`;
 
 function isEntry(entry: unknown): entry is Entry {
-  return Array.isArray(entry) && typeof entry[0] === "string" && typeof entry[1] === "string" && Number.isFinite(entry[3]);
+  const [setting, room, , time] = Array.isArray(entry) ? entry : [];
+  return typeof setting === "string" && typeof room === "string" && typeof time === "number" && Math.abs(time) < TIME_MAX;
 }
 
 function entriesOf({ data }: Message): Entry[] {
@@ -54,6 +60,7 @@ function merge(messages: readonly Message[]): Map<string, Winner> {
 export class Settings {
   #messages: readonly Message[] | undefined;
   #merged = new Map<string, Winner>();
+  #repeatedAt: number | undefined;
 
   constructor(
     private readonly client: Client,
@@ -74,19 +81,24 @@ export class Settings {
   set(setting: string, room: string, value: Json, time?: number): void {
     const now = Math.round(Date.now() - (this.client.connection.getSnapshot().clockAheadMs ?? 0));
     const known = this.#winners.get(keyOf(setting, room))?.entry[3] ?? 0;
+    this.#repeatedAt = undefined;
     this.#send([[setting, room, value, time ?? Math.max(now, known + 1)]]);
   }
 
-  /** Repeats the entries that retention is approaching. `isListed` is unknown while the inbox is not live. */
+  /** Repeats the entries before retention reaches them. `isListed` is unknown while the inbox is not live. */
   repeatOld(isListed: ((room: string) => boolean) | undefined): void {
-    const oldBelow = this.lastOffset - RETAINED / 2;
+    if (this.#repeatedAt !== undefined && Math.abs(Date.now() - this.#repeatedAt) < REPEAT_PAUSE_MS) return;
     const isFull = this.#winners.size > ENTRIES_MAX;
-    const due = [...this.#winners.values()].filter(({ entry: [, room, value], offset, keyOffset }) => {
+    const needed = [...this.#winners.values()].filter(({ entry: [, room, value], offset, keyOffset }) => {
       // A removal must outlast the entries that it has beaten, which a late device may have stored after it.
       const counts = value !== null || keyOffset > offset;
-      return offset < oldBelow && counts && !(isFull && isListed?.(room) === false);
+      return counts && !(isFull && isListed?.(room) === false);
     });
-    if (due.length > 0) this.#send(due.map(({ entry }) => entry));
+    const oldBelow = this.lastOffset - RETAINED / 2;
+    if (!needed.some(({ offset }) => offset < oldBelow)) return;
+    this.#repeatedAt = Date.now();
+    // The repetition is a message too. If it had only the old entries, it would make the next one old.
+    this.#send(needed.map(({ entry }) => entry));
   }
 
   /** False after a refusal too, so that automatic writes cannot loop. The user's next change clears it. */
