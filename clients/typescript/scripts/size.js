@@ -3,8 +3,8 @@ import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
 
 const ENTRIES = [
-  { name: "@roomkeeper/client", input: "dist/index.js", limit: 73_700 },
-  { name: "@roomkeeper/client/lazy", input: "dist/lazy.js", limit: 66_600 },
+  { name: "@roomkeeper/client", input: "dist/index.js", limit: 75_000 },
+  { name: "@roomkeeper/client/lazy", input: "dist/lazy.js", limit: 67_900 },
 ];
 
 for (const { name, input, limit } of ENTRIES) {

@@ -1,6 +1,6 @@
 /** `@roomkeeper/client/push`: notifications in browsers. */
+export { canPush } from "./browser/push/end.js";
 export {
-  canPush,
   disablePush,
   enablePush,
   listNotifications,

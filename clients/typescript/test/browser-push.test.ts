@@ -1,12 +1,12 @@
 /** A page's subscription to Web Push, with stand-ins for the browser. The team chat's tests use a real one. */
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { deleteOwner } from "../src/browser/push/owner.js";
+import { replaceOwner } from "../src/browser/push/owner.js";
 import { enablePush } from "../src/browser/push/page.js";
 
 vi.mock("../src/browser/push/owner.js", () => ({
   readOwner: async () => ({ user: "bob", page: "https://chat.example/", scope: "/" }),
-  deleteOwner: vi.fn(),
+  replaceOwner: vi.fn(),
   writeOwner: vi.fn(),
 }));
 
@@ -21,5 +21,5 @@ test("a page that the backend refuses leaves another user's pushes on", async ()
   });
   const publicKey = () => Promise.reject(new Error("another user has signed in"));
   await expect(enablePush({ user: "ann", worker: "/worker.js", publicKey, register: vi.fn() })).rejects.toThrow("another user");
-  expect(deleteOwner).not.toHaveBeenCalled();
+  expect(replaceOwner).not.toHaveBeenCalled();
 });

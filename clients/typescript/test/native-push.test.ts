@@ -1,7 +1,7 @@
 /** Pushes in an app, against a stand-in for expo-notifications. */
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 
-import { clearNotification, disablePush, enablePush, type Notifications } from "../src/native/push.js";
+import { clearNotification, disablePush, enablePush, endPushesOf, type Notifications } from "../src/native/push.js";
 
 const TAG = "64b8e4123795ed57";
 const MINUTE_MS = 60_000;
@@ -148,4 +148,17 @@ test("clearing spares a newer notification, and those of other rooms and lives",
   const dataString = JSON.stringify(notificationOf("", { type: "cleared" }).request.content.data);
   await clearNotification(notifications, { data: { dataString } });
   expect(shown()).toEqual(Object.keys(others));
+});
+
+test("a wipe ends the pushes of its own user only, also while the network hangs", async () => {
+  const { notifications, options, unregister, isShown, shown } = createPhone(notificationOf("own"));
+  await enablePush(options);
+  await endPushesOf("ann");
+  expect([shown(), await isShown({}), unregister.mock.calls]).toEqual([["own"], true, []]);
+
+  const network = new Promise<void>((resolve) => setTimeout(resolve, 2 * MINUTE_MS));
+  for (const request of [unregister, notifications.unregisterForNotificationsAsync]) request.mockReturnValue(network);
+  await Promise.all([endPushesOf("bob"), vi.advanceTimersByTimeAsync(MINUTE_MS)]);
+  expect([shown(), await isShown({}), unregister.mock.calls]).toEqual([[], false, [[DEVICE]]]);
+  await vi.advanceTimersByTimeAsync(MINUTE_MS);
 });

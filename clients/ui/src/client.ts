@@ -88,7 +88,7 @@ export function useChatClient({ user, url, token, client: given }: ChatOptions, 
   return { client, otherUser: undefined };
 }
 
-/** Deletes a user's messages, unsent messages, drafts and names from this device, and ends their chats. Call it at sign-out. */
+/** Deletes a user's messages, unsent messages, drafts and names from this device, and ends their chats and pushes. Call it at sign-out. */
 export async function wipeChat(user: string): Promise<void> {
   const sessions = [...mounted].filter((session) => session.user === user);
   for (const device of [new Device(user), ...sessions.map(({ device }) => device)]) device.wipe();

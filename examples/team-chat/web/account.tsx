@@ -32,7 +32,6 @@ export function Account() {
   /** Leaves nothing of this user on the device. */
   async function signOut(): Promise<void> {
     if (client.outbox.getSnapshot().messages.length > 0 && !confirm("Your unsent messages will be deleted. Sign out anyway?")) return;
-    await disablePush();
     localStorage.removeItem(LAST_USER);
     await wipeChat(me);
     location.assign("/");

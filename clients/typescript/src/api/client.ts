@@ -88,9 +88,9 @@ export interface Client {
     (): Promise<void>;
   };
   /**
-   * Ends the client and deletes its user's data on this device, including unsent messages: check `outbox` first. The user's other tabs
-   * become `signed-out`. The data of other users stays. Rejects with `client_storage` if the storage fails or does not answer; you can
-   * then call it again.
+   * Ends the client and deletes its user's data on this device, including unsent messages: check `outbox` first. The user's pushes
+   * end, and their other tabs become `signed-out`. The data and pushes of other users stay. Rejects with `client_storage` if the storage
+   * fails or does not answer; you can then call it again.
    */
   readonly wipe: () => Promise<void>;
   /**

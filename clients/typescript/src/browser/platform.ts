@@ -5,6 +5,7 @@ import type { Lifecycle, LifecycleEvent, Platform } from "../platform/platform.j
 import { memoryStorage } from "../storage/memory.js";
 import type { Storage } from "../types/storage.js";
 import { indexedDbStorage } from "./indexeddb.js";
+import { canPush, endPushesOf } from "./push/end.js";
 import { lockSlot } from "./slot.js";
 
 const EVENTS: readonly LifecycleEvent["type"][] = ["visibilitychange", "online", "offline", "pagehide", "pageshow", "storage"];
@@ -29,6 +30,8 @@ export function browserPlatform(files: Files): Platform {
     slot: globalThis.location && lockSlot,
     storage: defaultStorage,
     lifecycle: globalThis.document && PAGE,
+    // Without the permission there are no pushes, and the browser may refuse to open their record.
+    endPushesOf: async (user) => (canPush() && Notification.permission === "granted" ? endPushesOf(user) : undefined),
   };
 }
 

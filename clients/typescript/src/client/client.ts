@@ -578,7 +578,10 @@ class ClientState {
     this.#tabs.join();
     this.#tabs.tell({ wiped: true });
     await this.#queue.clear();
-    await this.#vault.wipe((all) => this.#account.wiped(all), knowsUsers);
+    // A client that has never connected knows only its profile.
+    const user = this.#account.writer ?? this.options.profile;
+    const endPushes = async () => (user === undefined ? undefined : this.#connection.platform.endPushesOf?.(user));
+    await this.#vault.wipe((all) => this.#account.wiped(all), knowsUsers, endPushes);
     await this.#close();
   }
 

@@ -9,6 +9,7 @@ import type { Lifecycle, Platform } from "../platform/platform.js";
 import { openChannel } from "./channel.js";
 import { nativeFiles } from "./files.js";
 import { FileFolder } from "./folder.js";
+import { endPushesOf } from "./push.js";
 import { type Location, sqliteStorage } from "./sqlite.js";
 
 export function nativePlatform(): Platform {
@@ -38,6 +39,7 @@ export function nativePlatform(): Platform {
     channel: openChannel,
     files: nativeFiles,
     lifecycle,
+    endPushesOf,
   };
 }
 

@@ -1,4 +1,5 @@
 /** `@roomkeeper/client/native/push`: notifications through Expo. The app passes the module, so this package does not depend on it. */
+import { within } from "../base/time.js";
 
 /** What `@roomkeeper/backend/push` sends. */
 interface PushData extends NotificationPlace {
@@ -61,6 +62,7 @@ interface Shown {
 }
 
 interface Session {
+  notifications: Notifications;
   user: string;
   taps: { remove(): void };
   /** Set once the device is registered. */
@@ -71,6 +73,8 @@ interface Session {
 const SHOWN_BY_ANDROID = /^expo-notifications:\/\/foreign_notifications\?tag=([\da-f]{16})&/;
 const RETRY_FIRST_MS = 1000;
 const RETRY_MAX_MS = 15_000;
+/** How long a wipe waits for the network. The attempts continue after it. */
+const WIPE_WAIT_MS = 3_000;
 
 /** Null after a sign-out, and undefined before the first call. */
 let session: Session | null | undefined;
@@ -110,7 +114,7 @@ export async function enablePush({ notifications, user, register, unregister, on
 
   const hasUserChanged = session !== undefined && session?.user !== user;
   session?.taps.remove();
-  const own: Session = { user, taps: notifications.addNotificationResponseReceivedListener(open) };
+  const own: Session = { notifications, user, taps: notifications.addNotificationResponseReceivedListener(open) };
   session = own;
   notifications.setNotificationHandler({ handleNotification });
   open(notifications.getLastNotificationResponse());
@@ -121,7 +125,7 @@ export async function enablePush({ notifications, user, register, unregister, on
   return session === own;
 }
 
-/** Call it when the user signs out, and at each start without a user. Offline, it resolves too, and keeps trying while the app runs. */
+/** Call it at each start without a user, and to turn pushes off. Offline, it resolves too, and keeps trying while the app runs. */
 export async function disablePush(notifications: Notifications): Promise<void> {
   const former = session;
   session = null;
@@ -146,6 +150,11 @@ export async function disablePush(notifications: Notifications): Promise<void> {
     dismiss(notifications, () => true),
     notifications.setBadgeCountAsync(0),
   ]);
+}
+
+/** `client.wipe` calls this. It does nothing unless the last `enablePush` since the app's start was for this user. */
+export async function endPushesOf(user: string): Promise<void> {
+  if (session?.user === user) await within(disablePush(session.notifications), WIPE_WAIT_MS);
 }
 
 /** Pass it the `data` of a background task. It removes a notification whose message was read elsewhere, or deleted. */

@@ -23,6 +23,8 @@ export interface Platform extends Sharing {
   readonly files: Files;
   /** Missing in programs without a screen. */
   readonly lifecycle?: Lifecycle | undefined;
+  /** Turns this device's pushes off if they are this user's. It works offline. */
+  readonly endPushesOf?: (user: string) => Promise<void>;
 }
 
 export interface Lifecycle {

@@ -200,17 +200,20 @@ export class Vault {
   /**
    * Like `rewrite` for all entries, also after `close`. Rejects if the disk may still have the former values.
    * @param knowsUsers whether `select` can tell whose entry it is
+   * @param wipeRest deletes what the device keeps outside this storage, within the same time
    */
-  async wipe(select: (all: readonly Entry[]) => readonly Entry[], knowsUsers: boolean): Promise<void> {
+  async wipe(select: (all: readonly Entry[]) => readonly Entry[], knowsUsers: boolean, wipeRest: () => Promise<void>): Promise<void> {
     const wasClosed = this.#isClosed;
     this.#isClosed = false;
-    const rewrite = () => this.rewrite(select);
-    const isDone = await (knowsUsers ? this.forWipe(rewrite) : rewrite());
+    let cause: unknown;
+    const rest = () => this.inTime(() => wipeRest().then(() => true)).catch((error: unknown) => void (cause = error));
+    const rewrite = () => Promise.all([this.rewrite(select), rest()]);
+    const isDone = (await (knowsUsers ? this.forWipe(rewrite) : rewrite())).every(Boolean);
     // A browser that blocks site data refuses every read, and its users must still be able to sign out.
     const isBlocked = !this.#hasAnswered && !this.isLate;
     if (wasClosed) await this.close();
     if ((isDone && knowsUsers) || isBlocked) return;
-    throw new RoomkeeperError("client_storage", "the data on this device could not be deleted", true, { cause: this.problem });
+    throw new RoomkeeperError("client_storage", "the data on this device could not be deleted", true, { cause: cause ?? this.problem });
   }
 
   /** Runs a step of a wipe, whose requests get more time. */

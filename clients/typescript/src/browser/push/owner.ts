@@ -38,7 +38,16 @@ async function transact<Result>(mode: IDBTransactionMode, use: (store: IDBObject
 
 export const readOwner = (): Promise<Owner | undefined> => transact("readonly", (store) => store.get(KEY));
 export const writeOwner = (owner: Owner): Promise<unknown> => transact("readwrite", (store) => store.put(owner, KEY));
-export const deleteOwner = (): Promise<unknown> => transact("readwrite", (store) => store.delete(KEY));
+
+/** Replaces or deletes the record if it is still this user's, and returns the former one. No other tab can write in between. */
+export async function replaceOwner(user: string, next: Owner | undefined): Promise<Owner | undefined> {
+  const former = await transact<Owner | undefined>("readwrite", (store) => {
+    const reading = store.get(KEY);
+    reading.onsuccess = () => reading.result?.user === user && (next ? store.put(next, KEY) : store.delete(KEY));
+    return reading;
+  });
+  return former?.user === user ? former : undefined;
+}
 
 /** Leaves out the notifications that the site itself shows. */
 export async function shownBy(registration: ServiceWorkerRegistration): Promise<Notification[]> {

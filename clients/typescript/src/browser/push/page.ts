@@ -1,5 +1,6 @@
 /** Subscribes this browser to Web Push, for one user at a time. */
-import { deleteOwner, type NotificationPlace, readOwner, shownBy, writeOwner } from "./owner.js";
+import { canPush, endPushesOf } from "./end.js";
+import { type NotificationPlace, type Owner, readOwner, replaceOwner, shownBy, writeOwner } from "./owner.js";
 
 /** Keeps two tabs from subscribing different users at once. */
 const LOCK = "roomkeeper-push";
@@ -21,9 +22,6 @@ export interface ShownNotification extends NotificationPlace {
   close(): void;
 }
 
-/** False on a page that is not secure, and on an iPhone unless the site is on the home screen. */
-export const canPush = (): boolean => "PushManager" in globalThis && "serviceWorker" in navigator;
-
 /** Asks for permission and registers this device. Call it on a click. Returns false if the user refuses, or the browser cannot. */
 export async function enablePush(options: PushOptions): Promise<boolean> {
   if (!canPush() || (await Notification.requestPermission()) !== "granted") return false;
@@ -31,7 +29,7 @@ export async function enablePush(options: PushOptions): Promise<boolean> {
     // The key comes first: the backend may refuse a page whose user has been replaced, and the new user's pushes must then stay on.
     const publicKey = await fetchKey(options);
     if ((await readOwner())?.user !== options.user) await disablePush();
-    await subscribe({ ...options, publicKey });
+    await subscribe({ ...options, publicKey }, writeOwner);
   });
   return true;
 }
@@ -46,24 +44,18 @@ export async function resumePush(options: PushOptions): Promise<boolean> {
     return false;
   }
   return navigator.locks.request(LOCK, async () => {
+    // A sign-out during the renewal must last.
+    const renew = (owner: Owner) => replaceOwner(owner.user, owner);
     // Offline, the former registration still holds.
-    if (await isOn()) await subscribe(options).catch((error) => console.warn("This device could not register again:", error));
+    if (await isOn()) await subscribe(options, renew).catch((error) => console.warn("This device could not register again:", error));
     return isOn();
   });
 }
 
-/** Call it when the user signs out. It works offline, and also hides the pushes that are on their way. */
+/** Turns this browser's pushes off, as `client.wipe` does for its user. It works offline, and hides the pushes that are on their way. */
 export async function disablePush(): Promise<void> {
   const owner = canPush() && (await readOwner());
-  if (!owner) return;
-  await deleteOwner();
-  const registration = await navigator.serviceWorker.getRegistration(owner.scope);
-  if (!registration) return;
-  for (const notification of await shownBy(registration)) notification.close();
-  // Some browsers refuse a badge to a site that is not installed.
-  await Promise.allSettled([navigator.clearAppBadge?.()]);
-  // The push service then tells the backend that the device is gone.
-  await (await registration.pushManager.getSubscription())?.unsubscribe();
+  if (owner) await endPushesOf(owner.user);
 }
 
 /** The notifications that this device shows. Browsers allow no push that only removes one, so the page closes those that are read. */
@@ -78,11 +70,12 @@ async function fetchKey({ publicKey }: PushOptions): Promise<string> {
   return typeof publicKey === "string" ? publicKey : publicKey();
 }
 
-async function subscribe(options: PushOptions): Promise<void> {
+/** @param save records the owner, and resolves with `undefined` if it declines */
+async function subscribe(options: PushOptions, save: (owner: Owner) => Promise<unknown>): Promise<void> {
   const { user, register, worker, page = location.href } = options;
   const registration = await navigator.serviceWorker.register(worker);
   const { origin, pathname, search } = new URL(page, location.href);
-  await writeOwner({ user, page: origin + pathname + search, scope: registration.scope });
+  if (!(await save({ user, page: origin + pathname + search, scope: registration.scope }))) return;
   await waitUntilActive(registration);
 
   const key = await fetchKey(options);
