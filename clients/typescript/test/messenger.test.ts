@@ -20,6 +20,11 @@ function start(user: string, options: ClientOptions = {}) {
   return { ...messenger, client, lines, line: (room: string) => lines().find(({ name }) => name === room) };
 }
 
+async function setBlock(user: string, other: string, method: "PUT" | "DELETE" = "PUT"): Promise<void> {
+  const response = await fetch(`${url(1)}/v1/users/${user}/blocks/${other}?user=${user}`, { method });
+  expect(response.ok, await response.text()).toBe(true);
+}
+
 /** A new user, with a conversation for each of `metas`. Bob has written in each, in this order. */
 async function setUp(metas: object[], options: ClientOptions = {}) {
   const user = `ann-${newRoom().slice(-8)}`;
@@ -187,8 +192,15 @@ it("a device that pins one room after the other loses no pin, and repeats them r
 });
 
 it("a block hides a user in groups, and closes a direct conversation without hiding its past", async () => {
-  const { user, ann, bob, rooms } = await setUp([{ title: "Chess" }, { direct: true }]);
-  const [group, direct] = rooms;
+  const { user, ann, bob, say, rooms } = await setUp([{ title: "Chess" }]);
+  const [group] = rooms;
+  async function openDirect(opener: string): Promise<string> {
+    const response = await fetch(`${url(1)}/v1/direct?user=site`, { method: "POST", body: JSON.stringify({ user: opener, other: user }) });
+    expect(response.status, await response.clone().text()).toBe(200);
+    return (await response.json()).room;
+  }
+  const [direct, empty] = [await openDirect("bob"), await openDirect("cy")];
+  await say(direct);
   const own = ann.client.room(group).send("Mine");
   await ann.client.outbox.drained();
   bob.room(group).send("+1", { ref: own, unread: false });
@@ -196,9 +208,11 @@ it("a block hides a user in groups, and closes a direct conversation without hid
   const window = ann.client.room(group).window();
   window.subscribe(() => {});
   await expect.poll(() => window.getSnapshot().messages.map(({ reactions }) => reactions)).toEqual([0, 1, 0]);
-  ann.client.room(`~${user}:blocks`).send({ users: ["bob"] });
-  await expect.poll(() => ann.line(direct)).toMatchObject({ closed: "blocked", last: { data: "Hello" } });
-  expect(ann.line(group)?.last).toBeUndefined();
+  for (const other of ["bob", "cy"]) await setBlock(user, other);
+  await expect.poll(() => ann.line(empty)).toMatchObject({ closed: "blocked", folder: "none" });
+  await expect.poll(() => ann.line(direct)).toMatchObject({ closed: "blocked", folder: "inbox", unread: 0 });
+  await expect.poll(() => ann.line(group)).toMatchObject({ unread: 0, last: { data: "Mine" } });
+  expect(hiddenIn(ann.line(direct), ann.getSnapshot().blocked).size).toBe(0);
   const { messages } = withoutHidden(window.getSnapshot(), hiddenIn(ann.line(group), ann.getSnapshot().blocked));
   expect(messages).toMatchObject([{ data: "Mine", reactions: 0, latestReactions: [], reactionTotals: [] }]);
 });
@@ -206,26 +220,30 @@ it("a block hides a user in groups, and closes a direct conversation without hid
 it("a blocked user's messages and replies neither lift a line nor end its archive mark", async () => {
   const { user, ann, bob, say, rooms } = await setUp([{}, {}, {}]);
   const [archived, older, newest] = rooms;
+  const empty = newRoom();
+  await bob.createRoom(empty, { members: [user] });
   const troll = start(`troll-${user}`).client;
-  for (const room of rooms) await bob.room(room).grant(`troll-${user}`);
+  for (const room of [...rooms, empty]) await bob.room(room).grant(`troll-${user}`);
   const ref = ann.client.room(archived).send("Mine");
-  await expect.poll(() => ann.lines()[0]).toMatchObject({ name: archived, unsent: undefined, last: { data: "Mine" } });
+  await expect.poll(() => ann.lines().slice(0, 2)).toMatchObject([{ unsent: undefined, last: { data: "Mine" } }, { name: empty }]);
   await say(newest);
-  ann.archive(archived, true);
-  ann.client.room(`~${user}:blocks`).send({ users: [`troll-${user}`] });
+  for (const room of [archived, empty]) ann.archive(room, true);
   await ann.client.outbox.drained();
+  await setBlock(user, `troll-${user}`);
   const standing = (device: typeof ann) => device.lines().map(({ name, folder }) => `${name} ${folder}`);
-  const before = [`${newest} inbox`, `${archived} archive`, `${older} inbox`];
+  const before = [`${newest} inbox`, `${archived} archive`, `${empty} archive`, `${older} inbox`];
   await expect.poll(() => standing(ann)).toEqual(before);
 
+  const itemsInAll = (device: typeof ann) => device.lines().reduce((sum, { messages }) => sum + messages, 0);
+  await expect.poll(() => ann.line(older)?.memberCount).toBe(3);
+  const itemsBefore = itemsInAll(ann);
   troll.room(archived).send("Reply", { ref, thread: true });
-  await expect.poll(() => ann.line(archived)?.threadUnread).toBe(1);
-  await expect.poll(() => standing(ann)).toEqual(before);
-  const unreadInAll = () => ann.client.grantedRooms.getSnapshot().rooms.reduce((sum, { unread }) => sum + unread, 0);
-  const unreadBefore = unreadInAll();
-  for (let count = 0; count < 30; count++) for (const room of [archived, older]) troll.room(room).send("Spam");
-  await expect.poll(unreadInAll).toBe(unreadBefore + 60);
-  for (const device of [ann, start(user)]) await expect.poll(() => standing(device)).toEqual(before);
+  for (let count = 0; count < 30; count++) for (const room of [archived, older, empty]) troll.room(room).send("Spam");
+  await troll.outbox.drained();
+  for (const device of [ann, start(user)]) {
+    await expect.poll(() => itemsInAll(device)).toBeGreaterThan(itemsBefore + 60);
+    await expect.poll(() => standing(device)).toEqual(before);
+  }
 
   // A friend's message counts, even if the device only ever hears of the one after it.
   ann.client.disconnect();
@@ -294,47 +312,69 @@ it("only first grants and revocations are arrivals and departures", () => {
   expect(found.map(({ kind, offset }) => `${kind} ${offset}`)).toEqual(["joined 0", "left 3", "joined 4"]);
 });
 
-it("a line counts neither the messages nor the mentions of a blocked user", async () => {
-  const { user, ann, bob, say, rooms } = await setUp([{}]);
+it.each(["closed", "open"])("the counts and the preview of a room that is %s never show a blocked user", async (state) => {
+  const { user, ann, bob, rooms } = await setUp([{}]);
   const [group] = rooms;
   const troll = start(`troll-${user}`).client;
   await bob.room(group).grant(`troll-${user}`);
-  async function spam(count: number): Promise<void> {
-    for (let sent = 0; sent < count; sent++) troll.room(group).send("Spam", { mentions: { users: [user] } });
-    await troll.outbox.drained();
+  const mentions = { users: [user] };
+  async function write(client: Client, data: string, count = 1): Promise<void> {
+    client.room(group).sendAll(Array(count).fill(data), { mentions });
+    await client.outbox.drained();
   }
-  const countsOf = (device: typeof ann) => ({
-    all: device.client.grantedRooms.getSnapshot().rooms[0]?.unread,
-    unread: device.line(group)?.unread,
-    mentions: device.line(group)?.mentions,
-  });
-  await spam(2);
-  bob.room(group).send("Look", { mentions: { users: [user] } });
-  await expect.poll(() => countsOf(ann)).toEqual({ all: 4, unread: 4, mentions: 3 });
-  const blocks = ann.client.room(`~${user}:blocks`);
-  blocks.send({ users: [`troll-${user}`] });
-  for (const device of [ann, start(user)]) await expect.poll(() => countsOf(device)).toEqual({ all: 4, unread: 2, mentions: 1 });
+  /** Without the messenger. Returns everything that the device shows, in order. */
+  function watch(): string[] {
+    const client = createClient({ url: url(1), user, WebSocket });
+    clients.push(client);
+    const shown: string[] = [];
+    if (state === "open") client.room(group).subscribe(() => {});
+    client.grantedRooms.subscribe(() => {
+      const { rooms, badge } = client.grantedRooms.getSnapshot();
+      const { unread, mentions, last } = rooms[0] ?? {};
+      const text = `${unread} ${badge.messages} @${mentions} ${last?.kind === "message" && last.data}`;
+      if (last && text !== shown.at(-1)) shown.push(text);
+    });
+    return shown;
+  }
+  await write(bob, "Look");
+  await write(troll, "Spam", 2);
+  const first = watch();
+  await expect.poll(() => first.at(-1)).toBe("4 4 @3 Spam");
+  await setBlock(user, `troll-${user}`);
+  await expect.poll(() => first.at(-1)).toBe("2 2 @1 Look");
 
-  const shown = new Set<number | undefined>();
-  const stop = ann.subscribe(() => shown.add(ann.line(group)?.unread));
-  await spam(3);
-  await expect.poll(() => countsOf(ann)).toEqual({ all: 7, unread: 2, mentions: 1 });
-  stop();
-  expect([...shown]).toEqual([2]);
-  await say(group);
-  await expect.poll(() => countsOf(ann)).toEqual({ all: 8, unread: 3, mentions: 1 });
+  first.splice(0, first.length - 1);
+  await write(troll, "Spam", 150);
+  const second = watch();
+  await expect.poll(() => second.at(-1)).toBe("2 2 @1 Look");
+  await write(troll, "Spam");
+  await write(bob, "Again");
+  for (const shown of [first, second]) {
+    await expect.poll(() => shown.at(-1)).toBe("3 3 @2 Again");
+    expect(shown.filter((text) => !/^[23] [23] @[12] (Look|Again)$/.test(text))).toEqual([]);
+  }
+  await expect.poll(() => ann.line(group)).toMatchObject({ unread: 3, mentions: 2, last: { data: "Again" } });
+  expect((await ann.client.unread()).users[user]).toEqual({ rooms: 1, messages: 3, mentions: 2 });
 
-  // The blocked user's earlier messages are read now, so they are no longer subtracted.
-  const window = ann.client.room(group).window();
+  await setBlock(user, `troll-${user}`, "DELETE");
+  for (const shown of [first, second]) await expect.poll(() => shown.at(-1)).toBe("156 156 @155 Again");
+});
+
+it("a window counts no unread message or reply of a blocked user", async () => {
+  const { user, ann, bob, rooms } = await setUp([{}]);
+  const [group] = rooms;
+  const troll = start(`troll-${user}`).client;
+  await bob.room(group).grant(`troll-${user}`);
+  await setBlock(user, `troll-${user}`);
+  await expect.poll(() => ann.getSnapshot().blocked.size).toBe(1);
+  const window = ann.client.room(group).window({ only: "roots" });
   window.subscribe(() => {});
-  await expect.poll(() => window.getSnapshot().unread).toBe(8);
-  window.markRead();
-  await expect.poll(() => countsOf(ann).all).toBe(0);
-  await say(group);
-  await spam(1);
-  await expect.poll(() => countsOf(ann)).toEqual({ all: 2, unread: 1, mentions: undefined });
-  blocks.send({ users: [] });
-  await expect.poll(() => countsOf(ann)).toEqual({ all: 2, unread: 2, mentions: 1 });
+  await expect.poll(() => window.getSnapshot().status).toBe("live");
+  const ref = window.getSnapshot().messages[0]!.id;
+  troll.room(group).send("Spam");
+  for (const client of [troll, bob]) client.room(group).send("Reply", { ref, thread: true });
+  await expect.poll(() => window.getSnapshot().messages[0]?.replies).toBe(2);
+  expect(window.getSnapshot()).toMatchObject({ unread: 1, messages: [{ unreadReplies: 1 }, { data: "Spam" }] });
 });
 
 it("an erasure applies to earlier items only, and an app's revocation is no erasure", () => {

@@ -201,6 +201,42 @@ test("a blocked user is reported, hidden in a group and refused in private, unti
   await inspect(jo, "erased");
 });
 
+test("a blocked user's writing and reading change nothing that the user sees", async () => {
+  const [quiet, busy] = [await createGroup("dot", "Quiet", ["emil"]), await createGroup("dot", "Busy", ["emil", "fay"])];
+  await backend.block("dot", "emil");
+  const dot = await signIn("dot", busy, { layout: "bubbles" });
+  await choose(dot, line(dot, quiet), "Archive");
+  await say(dot, "Who is coming?");
+  await dot.getByText("Sent", { exact: true }).waitFor();
+  await as("emil").publish(quiet, { text: "Spam" });
+  const { offset } = await as("emil").publish(busy, { text: "Spam" });
+  await as("emil").request("POST", `/v1/rooms/${busy}/cursors`, { consumer: "read", offset });
+
+  const other = await signIn("dot", busy, { layout: "bubbles" });
+  for (const page of [dot, other]) {
+    await line(page, busy).getByText("Who is coming?").waitFor();
+    await page.getByText("Sent", { exact: true }).waitFor();
+    await expect.poll(() => orderOf(page)).toEqual([busy]);
+    expect(await page.locator("main").innerText()).not.toMatch(/Spam|Seen/);
+  }
+  await as("fay").request("POST", `/v1/rooms/${busy}/cursors`, { consumer: "read", offset });
+  await dot.getByText("Seen by 1").waitFor();
+  await inspect(dot, "blocked-in-group");
+});
+
+test("a group that is created again after a lost reply exists once", async () => {
+  const pia = await signIn("pia");
+  await pia.route(/\/ask/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await button(pia, "New conversation").click();
+  await pia.getByRole("checkbox", { name: "Bob Ray" }).check();
+  await pia.getByLabel("Group name").fill("Rowing");
+  await button(pia, "Create group").click();
+  await pia.getByText("Something went wrong").waitFor();
+  await button(pia, "Create group").click();
+  await pia.getByRole("heading", { name: "Rowing" }).waitFor();
+  expect(await as("pia").request("GET", "/v1/rooms?granted=true")).toMatchObject({ rooms: [{}] });
+});
+
 test("after an operator's erasure, a line says so, and a group gets a successor", async () => {
   await createGroup("zoe", "Choir", ["yan"]);
   const direct = await backend.direct("zoe", "yan");

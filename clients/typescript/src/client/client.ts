@@ -34,6 +34,7 @@ import { askUnread, createRoom } from "../room/conversation.js";
 import { Notices } from "../room/notices.js";
 import { Registry } from "../room/registry.js";
 import { RoomState } from "../room/state.js";
+import { Blocks } from "../inbox/blocks.js";
 import { Inbox } from "../inbox/inbox.js";
 import type { Extras } from "./extras.js";
 
@@ -69,6 +70,7 @@ class ClientState {
   readonly #attachments: Attachments;
   readonly #downloads: Downloads;
   readonly #notices: Notices;
+  readonly #blocks: Blocks;
   readonly #inbox: Inbox;
   readonly #summaries: Summaries;
   readonly #pool: SocketPool;
@@ -144,7 +146,7 @@ class ClientState {
         // Ends the promises of `drained` and `ask`.
         this.#queue.store.changed();
         for (const room of this.#rooms.values()) room.connectionChanged();
-        this.#inbox.connectionChanged();
+        this.#inbox.changed();
       },
       online: () => this.#online(),
       offline: () => this.#offline(),
@@ -216,7 +218,18 @@ class ClientState {
       failed: (name, error) => this.#inbox.summaryFailed(name, error),
     });
     this.#threads = new ThreadMarks(this.#connection, this.#account, this.#vault);
+    this.#blocks = new Blocks(this.#account, {
+      room: (name) => this.#rooms.open(name, { page: 1 }),
+      changed: () => {
+        for (const room of this.#rooms.values()) {
+          room.setBlocked(this.#blocks.users);
+          this.#inbox.roomChanged(room.name);
+        }
+        this.#inbox.changed();
+      },
+    });
     this.#inbox = new Inbox({
+      blocks: this.#blocks,
       threads: this.#threads,
       account: this.#account,
       connection: this.#connection,
@@ -247,7 +260,7 @@ class ClientState {
     const settleMarks = () => Promise.all(this.#rooms.values().map((room) => room.subscription.marks.settle()));
     return {
       // See messenger/internals.ts.
-      [Symbol.for("roomkeeper")]: [this.#connection, this.#account],
+      [Symbol.for("roomkeeper")]: [this.#connection, this.#account, this.#blocks],
       connection: this.#connection.state,
       outbox: this.#delivery.api,
       // An app's types exist only at compile time.
@@ -303,7 +316,7 @@ class ClientState {
   }
 
   #createRoom(name: string): RoomState<unknown> {
-    return new RoomState(name, {
+    const room = new RoomState(name, {
       account: this.#account,
       connection: this.#connection,
       queue: this.#queue,
@@ -333,6 +346,8 @@ class ClientState {
       verify: () => this.#suspect(name),
       read: (offset, life) => this.#tabs.tell({ read: [name, offset, life] }),
     });
+    room.copy.log.setBlocked(this.#blocks.users);
+    return room;
   }
 
   #cache(name: string): RoomCache {

@@ -20,6 +20,7 @@ import type { Badge } from "../types/conversation.js";
 import { RoomkeeperError } from "../types/errors.js";
 import type { GrantedRooms, GrantedRoomsSnapshot, InboxSnapshot, RoomInfo } from "../types/inbox.js";
 import { type Current, isGone, isNoGrant, type Summary } from "../wire/protocol.js";
+import type { Blocks } from "./blocks.js";
 import { badgeOf, toConversation, withCounts, withoutEnded, withoutReadThreads } from "./conversation.js";
 import { Lines } from "./lines.js";
 import { ParkedSummaries } from "./parked.js";
@@ -41,6 +42,7 @@ export interface InboxHost {
   connection: Connection;
   vault: Vault;
   notices: Notices;
+  blocks: Blocks;
   known: KnownRooms;
   expiry: Expiry;
   summaries: Summaries;
@@ -134,10 +136,10 @@ export class Inbox {
     if (!this.#isLoaded) this.#parked.erase();
   }
 
-  /** The last message of a joined room, if its copy is current and has it. */
+  /** The last message of a joined room, if its copy and the blocks are current, and the copy has it. */
   preview(name: string): Current | undefined {
     const room = this.host.loaded(name);
-    return room?.subscription.isLive ? previewOf(room.copy.log, this.host.connection.now()) : undefined;
+    return room?.subscription.isLive && this.host.blocks.isCurrent ? previewOf(room.copy.log, this.host.connection.now()) : undefined;
   }
 
   /** The server has ended a room's watch. */
@@ -147,8 +149,8 @@ export class Inbox {
     if (this.#status === "live") this.#show("stale");
   }
 
-  /** The connection has failed, or is tried again. */
-  connectionChanged(): void {
+  /** The connection or the blocks have changed. */
+  changed(): void {
     this.#store.changed();
   }
 
@@ -260,7 +262,8 @@ export class Inbox {
     const room = this.host.loaded(reported.name);
     const marks = room && reported.threads ? this.host.threads.of(reported.name, room.copy.meta.life) : [];
     const line = withoutReadThreads(withoutEnded(reported, this.host.connection.now()), marks);
-    if (room?.subscription.status !== "live" || room.subscription.skipsItems) {
+    // Without the blocks, the room might count what the server leaves out.
+    if (room?.subscription.status !== "live" || room.subscription.skipsItems || (this.#hasSummaries && !this.host.blocks.isCurrent)) {
       const hasMarked = room?.subscription.status === "stale" && room.copy.meta.isReadUnsent;
       this.#lines.set(hasMarked ? withCounts(line, room.copy) : line);
     } else if (this.#hasSummaries) {
@@ -283,7 +286,8 @@ export class Inbox {
     clearTimeout(this.#leaveTimer);
     this.#isUsed = used;
     this.host.notices.use(used);
-    if (!used) this.#leaveTimer = background(() => this.#stop(), LEAVE_MS);
+    if (used) this.host.blocks.follow(true);
+    else this.#leaveTimer = background(() => this.#stop(), LEAVE_MS);
     this.#show(!used ? "idle" : this.#lines.all().length > 0 ? "stale" : "loading");
     void this.update();
   }
@@ -293,6 +297,7 @@ export class Inbox {
     clearTimeout(this.#pollTimer);
     clearTimeout(this.#endTimer);
     for (const name of this.#names) this.host.summaries.unwatch(name, "inbox");
+    this.host.blocks.follow(this.#isUsed);
     this.#stops++;
     this.#names.clear();
     this.#awaited.clear();

@@ -9,13 +9,13 @@ const PARTS_MAX = 32;
 
 /** `undefined` if the log lacks that message, or some items after it. */
 export function previewOf(log: Log<unknown>, now: number): Current | undefined {
-  const row = log.findLast(isCounted);
+  const row = log.findLast((row) => isCounted(row) && !log.isBlocked(row));
   if (!row || row.offset < log.first || row.offset < (log.missing()?.[1] ?? 0)) return undefined;
   const later = log.rows(row.offset + 1).filter((item) => item.ref === row.id && roleOf(item) !== "reaction");
   let message = toCurrent(row);
   let grown = row.time;
   for (const item of later) {
-    message = withItem(message, item, () => false);
+    message = withItem(message, item, () => false, log.mayBeUnread(item));
     if (message.parts) message.parts = message.parts.slice(0, PARTS_MAX);
     if (item.stream) grown = item.time;
   }

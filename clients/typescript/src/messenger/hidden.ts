@@ -1,20 +1,19 @@
 /** Whom a user does not see. */
 import type { RoomInfo } from "../types/inbox.js";
 import type { WindowItem, WindowMessage, WindowSnapshot } from "../types/window.js";
-
-export const NOBODY: ReadonlySet<string> = new Set();
+import { NOBODY } from "../wire/roles.js";
 
 export const isDirect = (room: Pick<RoomInfo, "meta"> | undefined): boolean => room?.meta?.["direct"] === true;
 
 /**
- * The users to leave out of a room's rows, previews, quotes, reactions, search and typing. A direct conversation hides nobody: the
+ * The users to leave out of a room's rows, quotes, reactions, search and typing. A direct conversation hides nobody: the
  * server refuses the blocked user there, and the earlier messages must stay available for a report.
  */
 export function hiddenIn(room: Pick<RoomInfo, "meta"> | undefined, blocked: ReadonlySet<string>): ReadonlySet<string> {
   return isDirect(room) ? NOBODY : blocked;
 }
 
-export function isFrom(item: NonNullable<RoomInfo["last"]> | WindowItem<unknown>, users: ReadonlySet<string>): boolean {
+function isFrom(item: WindowItem<unknown>, users: ReadonlySet<string>): boolean {
   const from = item.kind === "gap" ? item.redacted?.from : item.from;
   return from !== undefined && users.has(from);
 }

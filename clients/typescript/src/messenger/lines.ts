@@ -2,17 +2,20 @@
 import type { RoomInfo } from "../types/inbox.js";
 import type { UnsentMessage } from "../types/messages.js";
 import type { Json } from "../types/values.js";
-import type { Activity } from "./activity.js";
-import { hiddenIn, isDirect, isFrom } from "./hidden.js";
+import { isDirect } from "./hidden.js";
+import { hasErasedPartner } from "./members.js";
 
-/** A conversation of the user. `last` is missing if its sender is hidden, and `unread` and `mentions` leave such senders out. */
+/** The grants with which a direct conversation begins. */
+const OPENING_ITEMS = 2;
+
+/** A conversation of the user. Its counts and `last` leave out the users whom this user has blocked. */
 export interface Line extends RoomInfo {
   /** `none`: the other user has opened this direct conversation, and not written yet. It still opens by link. */
   readonly folder: "inbox" | "archive" | "none";
   readonly isPinned: boolean;
   /** Unlike `notify`, it includes a change that waits for a connection. */
   readonly isMuted: boolean;
-  /** The time of the newest message that is not hidden, unsent message or invitation. */
+  /** The time of the newest message, unsent message or invitation. */
   readonly time: number | undefined;
   /** The newest message that needs the user's decision, or else the newest one that waits. */
   readonly unsent: UnsentMessage | undefined;
@@ -27,29 +30,29 @@ export type Setting = "pin" | "archive" | "mute";
 export interface LineContext {
   readonly user: string | undefined;
   readonly blocked: ReadonlySet<string>;
-  /** While the blocks are loading, any preview might be a blocked user's. */
-  readonly hasBlocks: boolean;
   readonly unsent: ReadonlyMap<string, UnsentMessage>;
   readonly setting: (setting: Setting, room: string) => Json | undefined;
+  /** Whether the user has become a member again since they archived the room. */
+  readonly isReinvited: (room: RoomInfo) => boolean;
 }
 
 /** How far a conversation had come. Offsets begin again in a restored or recreated room, and the device stores none, so it has a time too. */
 type Progress = { readonly offset: number; readonly time: number };
 
-export function progressOf(room: RoomInfo, { message, reply }: Activity): Progress {
-  const { grantedAt = 0 } = room;
-  const offset = message.offset > 0 ? Math.max(message.offset, reply) : 0;
-  // A block changes a grant too, which is no invitation.
-  return { offset, time: isDirect(room) && message.time ? message.time : Math.max(message.time, grantedAt) };
+export function progressOf(room: RoomInfo): Progress {
+  const { last, lastTime = 0, grantedAt = 0, threads = [] } = room;
+  const offset = last?.kind === "message" && last.offset ? Math.max(last.offset, threads[0]?.last ?? 0) : 0;
+  // In a direct conversation with messages, a changed grant is no invitation.
+  return { offset, time: isDirect(room) && lastTime ? lastTime : Math.max(lastTime, grantedAt) };
 }
 
 /** The progress that an archive mark holds. */
 export const markedIn = (mark: Json | undefined): Partial<Progress> => Object(mark);
 
-function isStillArchived({ offset }: Progress, { message, isReinvited }: Activity, mark: Json | undefined): boolean {
+function isStillArchived(room: RoomInfo, mark: Json | undefined): boolean {
   const { offset: markedOffset, time: markedTime } = markedIn(mark);
-  if (markedOffset === undefined || markedTime === undefined || isReinvited) return false;
-  return message.time <= markedTime && (markedOffset === 0 || offset <= markedOffset);
+  if (markedOffset === undefined || markedTime === undefined) return false;
+  return (room.lastTime ?? 0) <= markedTime && (markedOffset === 0 || progressOf(room).offset <= markedOffset);
 }
 
 export const isSilenced = ({ notify }: RoomInfo): boolean => notify?.level === "none" || notify?.mutedUntil !== undefined;
@@ -62,38 +65,32 @@ export function unsentByRoom(messages: readonly UnsentMessage[]): Map<string, Un
   return new Map([...waiting, ...messages.filter(needsDecision)].map((message) => [message.room, message]));
 }
 
-export function toLine(room: RoomInfo, activity: Activity, { user, blocked, hasBlocks, setting, ...context }: LineContext): Line {
-  const { name, meta, last, ...rest } = room;
+export function toLine(room: RoomInfo, { user, blocked, setting, isReinvited, ...context }: LineContext): Line {
+  const { name, meta } = room;
   const unsent = context.unsent.get(name);
   const isPinned = setting("pin", name) === true;
   const mute = setting("mute", name);
   const partner = isDirect(room) && room.memberCount === 2 ? room.firstMembers?.find((member) => member !== user) : undefined;
-  // An erasure may have emptied the conversation.
-  const isUnused = isDirect(room) && room.lastTime === undefined && !activity.isPartnerErased;
-  const isUnannounced = isUnused && (meta?.["opener"] ?? user) !== user && !unsent && !isPinned;
-  const progress = progressOf(room, activity);
-  const isArchived = isStillArchived(progress, activity, setting("archive", name)) && (!unsent || needsDecision(unsent));
   const isBlocked = partner !== undefined && blocked.has(partner);
-  const showsLast = last !== undefined && (hasBlocks || isDirect(room)) && !isFrom(last, hiddenIn(room, blocked));
+  const isErased = hasErasedPartner(room);
+  // An erasure or a block leaves a conversation without a last message if only the partner has written.
+  const isUsed = room.lastTime !== undefined || isErased || (isBlocked && room.messages > OPENING_ITEMS);
+  const isUnannounced = isDirect(room) && !isUsed && (meta?.["opener"] ?? user) !== user && !unsent && !isPinned;
+  const isArchived = !isReinvited(room) && isStillArchived(room, setting("archive", name)) && (!unsent || needsDecision(unsent));
   return {
-    ...rest,
-    ...(meta && { meta }),
-    ...(showsLast && { last }),
-    name,
+    ...room,
     folder: isUnannounced ? "none" : isArchived ? "archive" : "inbox",
     isPinned,
     isMuted: typeof mute === "boolean" ? mute : isSilenced(room),
-    time: Math.max(progress.time, unsent?.time ?? 0) || undefined,
+    time: Math.max(progressOf(room).time, unsent?.time ?? 0) || undefined,
     unsent,
     partner,
-    closed: activity.isPartnerErased ? "erased" : isBlocked ? "blocked" : undefined,
+    closed: isErased ? "erased" : isBlocked ? "blocked" : undefined,
   };
 }
 
-type Ranked = { readonly line: Line; readonly activity: Activity };
-
 /** Pinned lines first, then the newest. A line has no time for the replies in its threads, so those with unread ones come in between. */
-export function byInboxOrder(one: Ranked, other: Ranked): number {
-  const rankOf = ({ line, activity }: Ranked) => (line.isPinned ? 0 : activity.reply > 0 && !line.isMuted ? 1 : 2);
-  return rankOf(one) - rankOf(other) || (other.line.time ?? 0) - (one.line.time ?? 0);
+export function byInboxOrder(one: Line, other: Line): number {
+  const rankOf = ({ isPinned, threads, isMuted }: Line) => (isPinned ? 0 : threads?.length && !isMuted ? 1 : 2);
+  return rankOf(one) - rankOf(other) || (other.time ?? 0) - (one.time ?? 0);
 }

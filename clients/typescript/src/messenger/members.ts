@@ -29,7 +29,7 @@ export function membershipChanges(changes: readonly AccessChange[], hidden: Read
   return found.filter(({ user }) => !hidden.has(user));
 }
 
-export const isAlone = (room: RoomInfo): boolean => isDirect(room) && room.memberCount === 1;
+const isAlone = (room: RoomInfo): boolean => isDirect(room) && room.memberCount === 1;
 
 type Entry = { readonly kind?: string; readonly offset: number; readonly from: string; readonly user?: string };
 

@@ -5,12 +5,11 @@ import { background } from "../base/time.js";
 import type { RoomkeeperError } from "../types/errors.js";
 import type { GrantedRoomsSnapshot, RoomInfo } from "../types/inbox.js";
 import type { Json, Readable, Unsubscribe } from "../types/values.js";
-import { Activities, activityOf, type Viewer } from "./activity.js";
-import { hiddenIn, NOBODY } from "./hidden.js";
+import { NOBODY } from "../wire/roles.js";
 import { internalsOf } from "./internals.js";
+import { Invitations } from "./invitations.js";
 import { byInboxOrder, type Line, type LineContext, markedIn, progressOf, type Setting, toLine, unsentByRoom } from "./lines.js";
 import { OwnRooms } from "./own-rooms.js";
-import { UnreadCounts, withCounts } from "./unread.js";
 
 const RETRY_MS = 5000;
 const LOADING_INTERVAL_MS = 200;
@@ -46,7 +45,6 @@ export function messengerOf(client: Client): Messenger {
 }
 
 const hasSameFields = (one: Line, other: Line): boolean =>
-  one.last === other.last &&
   Object.keys(one).length === Object.keys(other).length &&
   Object.entries(one).every(([name, value]) => value === other[name as keyof Line]);
 
@@ -63,8 +61,7 @@ class MessengerState {
   #user: string | undefined;
   #own: OwnRooms | undefined;
   #stopOwn: Unsubscribe | undefined;
-  #activities = new Activities();
-  #counts = new UnreadCounts();
+  #invitations = this.#newInvitations();
   #isReading = false;
   #isMuting = false;
   #isChangeDue = false;
@@ -76,7 +73,7 @@ class MessengerState {
       pin: (room, isPinned) => this.#set("pin", room, isPinned || null),
       archive: (room, isArchived) => {
         const info = this.#infoOf(room);
-        this.#set("archive", room, isArchived && info ? progressOf(info, activityOf(info)) : null);
+        this.#set("archive", room, isArchived && info ? progressOf(info) : null);
       },
       mute: (room, isMuted) => this.#mute(room, isMuted),
     };
@@ -113,12 +110,11 @@ class MessengerState {
     const user = internalsOf(this.client).account?.user ?? greeted;
     this.#follow(this.#stops.length > 0 && status !== "signed-out" ? user : undefined);
     this.#store.changed();
-    if (status === "online" && this.#user !== undefined) void this.#readRoom(this.#user);
+    if (status === "online" && this.#user !== undefined) void this.#readInvitation(this.#user);
     const own = this.#own;
     if (status !== "online" || !own?.settings.isWritable) return;
     const inbox = this.client.grantedRooms.getSnapshot();
     own.settings.repeatOld(inbox.status === "live" ? (room) => this.#infoOf(room) !== undefined : undefined);
-    own.limit().catch(console.error);
     if (inbox.status === "live") void this.#sendMutes(own);
   };
 
@@ -126,8 +122,7 @@ class MessengerState {
     if (user === this.#user) return;
     this.#stopOwn?.();
     this.#user = user;
-    this.#activities = new Activities();
-    this.#counts = new UnreadCounts();
+    this.#invitations = this.#newInvitations();
     this.#own = user === undefined ? undefined : OwnRooms.of(this.client, user);
     this.#stopOwn = this.#own?.subscribe(this.#changed);
   }
@@ -140,12 +135,8 @@ class MessengerState {
     return this.client.grantedRooms.getSnapshot().rooms.find(({ name }) => name === room);
   }
 
-  #viewerOf(room: RoomInfo): Viewer {
-    return {
-      user: this.#user,
-      hidden: hiddenIn(room, this.#own?.blocked ?? NOBODY),
-      archivedAt: markedIn(this.#own?.settings.get("archive", room.name)).time,
-    };
+  #newInvitations(): Invitations {
+    return new Invitations((room) => markedIn(this.#own?.settings.get("archive", room)).time);
   }
 
   #set(setting: Setting, room: string, value: Json): void {
@@ -188,17 +179,13 @@ class MessengerState {
   }
 
   /** Reads one room at a time. */
-  async #readRoom(user: string): Promise<void> {
+  async #readInvitation(user: string): Promise<void> {
     const { connection } = internalsOf(this.client);
     if (this.#isReading || !connection) return;
-    const blocked = this.#own?.blocked ?? NOBODY;
-    const { rooms } = this.client.grantedRooms.getSnapshot();
-    const uncounted = rooms.find((room) => this.#counts.needsRead(room, hiddenIn(room, blocked)));
-    const unknown = rooms.find((room) => this.#activities.needsRead(room, this.#viewerOf(room)));
-    if (!uncounted && !unknown) return;
+    const room = this.client.grantedRooms.getSnapshot().rooms.find((room) => this.#invitations.needsRead(room));
+    if (!room) return;
     this.#isReading = true;
-    if (uncounted) await this.#counts.read(connection, uncounted, user, hiddenIn(uncounted, blocked)).catch(pause);
-    if (unknown) await this.#activities.read(connection, unknown, this.#viewerOf(unknown)).catch(pause);
+    await this.#invitations.read(connection, room, user).catch(pause);
     this.#isReading = false;
     this.#changed();
   }
@@ -208,23 +195,20 @@ class MessengerState {
     const own = this.#own;
     const context: LineContext = {
       user: this.#user,
-      blocked: own?.blocked ?? NOBODY,
-      hasBlocks: own?.hasBlocks ?? true,
+      blocked: internalsOf(this.client).blocks?.users ?? NOBODY,
       unsent: unsentByRoom(this.client.outbox.getSnapshot().messages),
       setting: (setting, room) => own?.settings.get(setting, room),
+      isReinvited: (room) => this.#invitations.isReinvited(room),
     };
-    const ranked = rooms.map((room) => {
-      const viewer = this.#viewerOf(room);
-      const activity = this.#activities.of(room, viewer);
-      const current = toLine(withCounts(room, this.#counts.of(room, viewer.hidden)), activity, context);
+    const lines = rooms.map((room) => {
+      const current = toLine(room, context);
       const known = this.#lines.get(room);
       const line = known && hasSameFields(current, known) ? known : current;
       this.#lines.set(room, line);
-      return { line, activity };
+      return line;
     });
-    this.#activities.keepOnly(rooms);
-    this.#counts.keepOnly(rooms);
-    const lines = ranked.sort(byInboxOrder).map(({ line }) => line);
+    lines.sort(byInboxOrder);
+    this.#invitations.keepOnly(rooms);
     return { status, ...(error && { error }), lines, blocked: context.blocked, canOrganize: this.#canOrganize };
   }
 }

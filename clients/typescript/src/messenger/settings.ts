@@ -10,6 +10,7 @@ import type { Room } from "../api/room.js";
 import type { Message } from "../types/messages.js";
 import type { Json } from "../types/values.js";
 
+/** The server gives the room this retention. */
 export const RETAINED = 200;
 /** They fit into a message of 64 KiB. */
 const ENTRIES_PER_MESSAGE = 250;
@@ -94,7 +95,7 @@ export class Settings {
       const counts = value !== null || keyOffset > offset;
       return counts && !(isFull && isListed?.(room) === false);
     });
-    const oldBelow = this.lastOffset - RETAINED / 2;
+    const oldBelow = this.#lastOffset - RETAINED / 2;
     if (!needed.some(({ offset }) => offset < oldBelow)) return;
     this.#repeatedAt = Date.now();
     // The repetition is a message too. If it had only the old entries, it would make the next one old.
@@ -107,7 +108,7 @@ export class Settings {
     return status === "live" && !messages.some(({ state }) => state === "refused");
   }
 
-  get lastOffset(): number {
+  get #lastOffset(): number {
     return this.room.getSnapshot().messages.findLast(({ offset }) => offset !== undefined)?.offset ?? 0;
   }
 

@@ -5,7 +5,7 @@ import type { Account } from "../device/account.js";
 import type { Vault } from "../storage/vault.js";
 import { RoomkeeperError } from "../types/errors.js";
 import type { Unsubscribe } from "../types/values.js";
-import { isUnknown, ownRoomOf } from "../wire/protocol.js";
+import { isFollowedByClient, isUnknown, ownRoomOf } from "../wire/protocol.js";
 import type { RoomState } from "./state.js";
 
 /** If more notices are new, the client asks about every granted room that it has a copy of. */
@@ -152,7 +152,9 @@ export class Notices {
     const existing = new Set(lives.values());
     const settled = new Set(before?.settled?.filter((life) => existing.has(life)));
     // An open room finds out when it joins.
-    const copies = [...lives].filter(([name, life]) => name !== ownRoomOf(user) && !settled.has(life ?? "") && !this.host.isOpen(name));
+    const copies = [...lives].filter(
+      ([name, life]) => !isFollowedByClient(name, user) && !settled.has(life ?? "") && !this.host.isOpen(name),
+    );
     if (copies.length === 0) return;
     const { next, revoked, hasAll } = await this.#read(user, this.#next.get(user) ?? before?.next);
     for (const [name, life] of copies) {

@@ -20,7 +20,7 @@ import type { Entry } from "../types/storage.js";
 import type { Json, Unsubscribe } from "../types/values.js";
 import { Windows } from "../window/windows.js";
 import type { Feature, Presence, Summary, ViewPush } from "../wire/protocol.js";
-import { ownRoomOf } from "../wire/protocol.js";
+import { isFollowedByClient } from "../wire/protocol.js";
 import type { Reader, Row } from "../wire/rows.js";
 import { commands } from "./commands.js";
 import { follow } from "./follow.js";
@@ -199,6 +199,13 @@ export class RoomState<T> {
     this.host.summarize();
   }
 
+  /** The user has blocked these users. */
+  setBlocked(users: ReadonlySet<string>): void {
+    if (!this.copy.log.setBlocked(users)) return;
+    for (const window of this.#windows.active) window.recountAllReplies();
+    this.changed();
+  }
+
   /** Removes the content of these messages, with their edits and parts, from memory. */
   redact(ids: ReadonlySet<string>): void {
     for (const window of this.#windows.active) window.redact(ids);
@@ -331,7 +338,7 @@ export class RoomState<T> {
     if (!subscription.isJoined || subscription.skipsItems) {
       this.#watchedAt = undefined;
       host.summaries.unwatch(name, "room");
-    } else if (name !== ownRoomOf(host.account.user ?? "")) {
+    } else if (!isFollowedByClient(name, host.account.user)) {
       if (this.#watchedAt !== copy.resets && (this.#readers > 0 || host.summaries.isInInbox(name))) {
         this.#watchedAt = copy.resets;
         host.summaries.watch(name, "room");

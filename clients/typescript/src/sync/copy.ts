@@ -64,8 +64,8 @@ export class RoomCopy<T> {
 
   /** The offset of the first unread message, or an earlier one if the log lacks it. The user's own messages may lie in between. */
   get unreadFrom(): number {
-    const { log, position, reader } = this;
-    const first = log.rows(position + 1).find((row) => isCounted(row) && !reader.isOwn(row.from));
+    const { log, position } = this;
+    const first = log.rows(position + 1).find((row) => isCounted(row) && log.mayBeUnread(row));
     return first && log.othersAfter(first.offset - 1) >= this.unread ? first.offset : position + 1;
   }
 

@@ -1,5 +1,5 @@
 /** The items of a room that are in memory, with their edits and redactions applied, and the gaps between them. */
-import { answeredUntil, isCounted, isMention } from "../wire/roles.js";
+import { answeredUntil, isCounted, isMention, NOBODY } from "../wire/roles.js";
 import type { Reader, Row } from "../wire/rows.js";
 import { gap, isListed, isRemoval, redactedIds, scrub, toAccessChange, toItem, withEdit } from "../wire/rows.js";
 import type { AccessChange } from "../types/members.js";
@@ -33,8 +33,27 @@ export class Log<T> {
   answered = 0;
   /** The newest row that `expire` has dropped. */
   expired: Pick<Row, "offset" | "time"> | undefined;
+  #blocked = NOBODY;
 
   constructor(private readonly reader: Reader<T>) {}
+
+  /** Leaves these users out of the counts, as the server does. Returns whether they are others than before. */
+  setBlocked(users: ReadonlySet<string>): boolean {
+    if (users === this.#blocked) return false;
+    this.#blocked = users;
+    this.#cells = this.#cells.map((cell) => ({ ...cell, isOthers: isCounted(cell.row) && this.mayBeUnread(cell.row) }));
+    this.#sum(0);
+    return true;
+  }
+
+  isBlocked({ from }: Row): boolean {
+    return this.#blocked.has(from);
+  }
+
+  /** Whether the sender is neither the user nor someone whom the user has blocked. */
+  mayBeUnread(row: Row): boolean {
+    return !this.reader.isOwn(row.from) && !this.isBlocked(row);
+  }
 
   get start(): number | undefined {
     return this.#cells[0]?.offset;
@@ -225,7 +244,7 @@ export class Log<T> {
   }
 
   #mentionsFrom(offset: number): number {
-    return this.rows(offset).filter((row) => !row.thread && isMention(row, this.reader.isOwn)).length;
+    return this.rows(offset).filter((row) => !row.thread && this.mayBeUnread(row) && isMention(row, this.reader.isOwn)).length;
   }
 
   /** Computes the totals from a position on. */
@@ -252,7 +271,7 @@ export class Log<T> {
 
   #cell(row: Row, edit: Row | undefined): Cell<T> {
     const item = row.kind === undefined ? toItem(row, edit, this.reader) : undefined;
-    const isOthers = isCounted(row) && !this.reader.isOwn(row.from);
+    const isOthers = isCounted(row) && this.mayBeUnread(row);
     return { offset: row.offset, row, edit, item, change: toAccessChange(row), isOthers, total: 0 };
   }
 }

@@ -4,7 +4,17 @@ import { background, LEAVE_MS, pause, recheckDelay } from "../base/time.js";
 import { RoomkeeperError } from "../types/errors.js";
 import type { RoomSnapshot } from "../types/room.js";
 import { continuationOf, currentOf } from "../wire/lineage.js";
-import { type From, isGone, isNoGrant, isUnknown, type JoinOk, type Life, ownRoomOf, READER, roomDeleted } from "../wire/protocol.js";
+import {
+  type From,
+  isFollowedByClient,
+  isGone,
+  isNoGrant,
+  isUnknown,
+  type JoinOk,
+  type Life,
+  READER,
+  roomDeleted,
+} from "../wire/protocol.js";
 import type { RoomCopy } from "./copy.js";
 import type { RoomHost } from "./host.js";
 import { ReadMarks } from "./marks.js";
@@ -293,11 +303,11 @@ export class Subscription<T> {
     if (this.isUsed) this.#recheckTimer = background(() => this.join({ isRecheck: true }), recheckDelay(this.#rechecks++));
   }
 
-  /** Of the joins that the client repeats by itself, only that of the user's notices creates its room: nobody else can read it. */
+  /** Of the joins that the client repeats by itself, only those of the user's notices and blocks create rooms: nobody else reads them. */
   get #mayCreate(): boolean {
     const { known, account } = this.host;
     if (this.#isRejoining && !known.mayBePrivate(this.room)) return true;
-    return !known.has(this.room) || this.room === ownRoomOf(account.user ?? "");
+    return !known.has(this.room) || isFollowedByClient(this.room, account.user);
   }
 
   async #ask(from: Start, isOver: () => boolean): Promise<void> {

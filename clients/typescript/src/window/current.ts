@@ -18,7 +18,7 @@ export function toCurrent(row: Row): Current {
 }
 
 /** Applies a reply, a reaction or a part, or an edit of the message or of one of its reactions. */
-export function withItem(message: Current, row: Row, isOwn: IsOwn): Current {
+export function withItem(message: Current, row: Row, isOwn: IsOwn, mayBeUnread: boolean): Current {
   const { replies = 0, unread_replies = 0, reactions = 0, latest_reactions = [], parts = [] } = message;
   const role = roleOf(row);
   if (role === "part" && message.progress) {
@@ -27,7 +27,7 @@ export function withItem(message: Current, row: Row, isOwn: IsOwn): Current {
   }
   if (row.redacted) return message;
   if (role === "message") {
-    const unread = isOwn(row.from) ? unread_replies : Math.min(unread_replies + 1, UNREAD_REPLIES_MAX);
+    const unread = mayBeUnread ? Math.min(unread_replies + 1, UNREAD_REPLIES_MAX) : unread_replies;
     return { ...message, replies: replies + 1, unread_replies: unread };
   }
   if (role === "reaction") {

@@ -155,7 +155,7 @@ export class MessageRange<T> {
       if (!slot?.message.unread_replies) continue;
       const later = this.log.rows(offset + 1, slot.head - 1);
       const unread = later.filter(
-        (row) => row.ref === root && roleOf(row) === "message" && !row.redacted && !this.reader.isOwn(row.from),
+        (row) => row.ref === root && roleOf(row) === "message" && !row.redacted && this.log.mayBeUnread(row),
       ).length;
       if (later.length >= slot.head - 1 - offset) {
         if (unread < slot.message.unread_replies) this.#set(slot, { ...slot.message, unread_replies: unread });
@@ -172,6 +172,11 @@ export class MessageRange<T> {
     if (!slot?.message.unread_replies) return false;
     this.#doubt(slot);
     return true;
+  }
+
+  /** Has every message with replies read again. */
+  doubtAllReplies(): void {
+    for (const slot of this.#byId.values()) if (slot.message.replies) this.#doubt(slot);
   }
 
   /** Removes the content of these messages and reactions. */
@@ -219,7 +224,7 @@ export class MessageRange<T> {
       const slot = this.#byId.get(row.ref) ?? (row.kind === "edit" ? this.#withReaction(row.ref) : undefined);
       if (slot && advance(slot, row)) {
         const former = slot.message;
-        this.#set(slot, withItem(former, row, this.reader.isOwn));
+        this.#set(slot, withItem(former, row, this.reader.isOwn, this.log.mayBeUnread(row)));
         // Only the server knows which replies an answer marks.
         if (former.unread_replies && this.reader.isOwn(row.from) && roleOf(row) === "message") this.#doubt(slot);
         // The same user may have an equal reaction that is not listed.

@@ -108,6 +108,11 @@ export class LiveWindow<T> {
     if (this.#range?.doubtUnreadReplies(root)) this.changed();
   }
 
+  /** Who counts has changed. */
+  recountAllReplies(): void {
+    this.#range?.doubtAllReplies();
+  }
+
   parseAgain(): void {
     this.#range?.parseAgain();
   }
@@ -130,7 +135,8 @@ export class LiveWindow<T> {
     const shown = new Set([range.get(ref), ...range.items].map((item) => (item?.kind === "gap" ? item.last : item?.offset)));
     for (let offset = Math.max(meta.read, log.first - 1); ; offset++) {
       const row = log.at(offset + 1);
-      if (!shown.has(offset + 1) && (!row || (isCounted(row) && !reader.isOwn(row.from)) || isMention(row, reader.isOwn))) return offset;
+      const mayBeUnread = !row || (log.mayBeUnread(row) && (isCounted(row) || isMention(row, reader.isOwn)));
+      if (mayBeUnread && !shown.has(offset + 1)) return offset;
     }
   }
 

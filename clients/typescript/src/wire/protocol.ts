@@ -16,6 +16,11 @@ export function ownRoomOf(user: string, name = "grants"): string {
   return `~${user.replaceAll("%", "%25").replaceAll(":", "%3A")}:${name}`;
 }
 
+/** Whether the client follows this room by itself: the user's notices or blocks. */
+export function isFollowedByClient(room: string, user = ""): boolean {
+  return room === ownRoomOf(user) || room === ownRoomOf(user, "blocks");
+}
+
 /** The most items or messages that one read may ask for. */
 export const LIMIT_MAX = 1_000;
 

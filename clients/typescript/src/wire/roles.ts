@@ -4,6 +4,8 @@ import type { Item, NewMessage } from "./protocol.js";
 /** A message that is stored within this time of its writing has not waited in an outbox. */
 const DIRECT_MS_MAX = 2_000;
 
+export const NOBODY: ReadonlySet<string> = new Set();
+
 export type Role = "message" | "part" | "reaction" | "hidden";
 
 type Traits = {

@@ -224,7 +224,7 @@ export class FakeRoom {
         limits,
       };
     }
-    if (command === "join" && fields.room?.endsWith(":grants")) return { owner: 1, life: "notices", first: 1, next: 1, from: 1 };
+    if (command === "join" && /:(grants|blocks)$/.test(fields.room ?? "")) return { owner: 1, life: "own", first: 1, next: 1, from: 1 };
     if (fields.room !== undefined && fields.room !== "a") throw new Refusal("not_found");
     if (command !== "leave" && fields.room !== undefined) this.#find(command, fields.life);
     if (command === "life") return this.current!;
