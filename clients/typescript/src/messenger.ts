@@ -4,3 +4,4 @@ export type { Line } from "./messenger/lines.js";
 export { hasErasedPartner, type MembershipChange, membershipChanges, type NamedUser, wasErased } from "./messenger/members.js";
 export { type Messenger, type MessengerSnapshot, messengerOf } from "./messenger/messenger.js";
 export { type AskBackend, type BackendRequest, requestFrom } from "./messenger/requests.js";
+export { isErasedUser } from "./wire/rows.js";

@@ -1,4 +1,5 @@
 /** Names and avatars. Components ask for the users whom they show, and the application's callback receives them in batches. */
+import { isErasedUser } from "@roomkeeper/client/messenger";
 import { useLayoutEffect, useMemo, useSyncExternalStore } from "react";
 
 import { useChat } from "./context.js";
@@ -97,11 +98,12 @@ export class Directory {
   }
 }
 
-/** Looks these users up. The function that it returns changes when an answer arrives. */
+/** Looks these users up, except erased ones. The function that it returns changes when an answer arrives. */
 export function usePeople(ids: readonly string[]): (id: string) => Person {
-  const { directory } = useChat();
+  const { directory, texts } = useChat();
   const version = useSyncExternalStore(directory.subscribe, directory.getVersion, () => 0);
-  const key = JSON.stringify(ids);
+  const key = JSON.stringify(ids.filter((id) => !isErasedUser(id)));
   useLayoutEffect(() => directory.request(JSON.parse(key)), [directory, key]);
-  return useMemo(() => (id) => (version === 0 ? PENDING : directory.get(id)), [directory, version]);
+  const name = texts.deletedAccount;
+  return useMemo(() => (id) => (isErasedUser(id) ? { name } : version === 0 ? PENDING : directory.get(id)), [directory, version, name]);
 }

@@ -268,6 +268,7 @@ test("a group calls an erased member a deleted account, but not a new user with 
   await expect.poll(() => uma.getByRole("log").getByText("This message was deleted").count(), { timeout: 30_000 }).toBe(3);
   await expect.poll(() => uma.getByRole("log").innerText()).not.toContain("@example.com");
   await uma.getByRole("heading", { name: "Only you" }).waitFor();
+  expect(await uma.locator("main").innerText()).not.toContain("~erased");
 
   await backend.answer("uma", { type: "invite", room: group, users: [eva] }, { mayContact: () => true });
   await as(eva).publish(group, { text: "I am new here" });

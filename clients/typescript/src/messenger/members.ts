@@ -1,6 +1,7 @@
 /** What a room's grants tell its members. */
 import type { RoomInfo } from "../types/inbox.js";
 import type { AccessChange } from "../types/members.js";
+import { isErasedUser } from "../wire/rows.js";
 import { isDirect } from "./hidden.js";
 
 export interface MembershipChange {
@@ -39,12 +40,13 @@ export interface NamedUser {
   readonly offset: number;
 }
 
-/** Whether a room's `accessChanges` show that the user was erased after that item. */
+/** Whether the item names an erased user: by an alias, or, in a copy from before the erasure, by an id that `accessChanges` list. */
 export function wasErased(changes: readonly Entry[], named: NamedUser): boolean {
+  if (isErasedUser(named.user)) return true;
   return changes.some(({ kind, user, offset }) => kind === "erasure" && user === named.user && offset > named.offset);
 }
 
-/** A backend's `erase` marks the room. After an operator's erasure, only its `accessChanges` tell. */
+/** An erasure marks the room. Before release 0.8 an operator's did not, and then only the room's `accessChanges` tell. */
 export function hasErasedPartner(room: RoomInfo, changes: readonly Entry[] = []): boolean {
   if (isDirect(room) && room.meta?.["erased"] !== undefined) return true;
   const departure = isAlone(room) ? changes.findLast(({ kind }) => kind === "revocation") : undefined;

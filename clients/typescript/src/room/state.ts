@@ -288,6 +288,7 @@ export class RoomState<T> {
     }
     host.queue.stored(own);
     copy.cache(fresh);
+    if (copy.dropIfRenamed(fresh)) subscription.join();
     // A new grant may show earlier messages, and the content of their edits. The join's reply tells.
     const { since = 1 } = copy.meta;
     // A restored grant has no item, so the next one may have the offset `since`.

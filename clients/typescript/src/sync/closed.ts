@@ -9,7 +9,7 @@ import type { Vault } from "../storage/vault.js";
 import { RoomkeeperError } from "../types/errors.js";
 import { type Continuation, continuationOf, currentOf, toRestore } from "../wire/lineage.js";
 import { isGone, isNoGrant, type Life, READER, ServerError, type Summary } from "../wire/protocol.js";
-import { isRemoval, type Row, redactedIds } from "../wire/rows.js";
+import { isRemoval, isRenaming, type Row, redactedIds } from "../wire/rows.js";
 
 /** Open rooms go first after connecting. */
 const FIRST_ROUND_MS = 2_000;
@@ -103,6 +103,7 @@ export class ClosedRooms {
         if (items.length === 0) return await this.#trim(room, meta, rows[0].offset, isOver);
         this.vault.cache(cache.entries(items, next - 1, meta));
         if (items.some(isRemoval)) this.host.redacted(room, redactedIds([...rows, ...items]));
+        if (items.some(isRenaming)) return this.host.forget(room);
         // Memory may reach back further than the device.
         if (items.some(({ kind }) => kind === "erasure")) this.host.unload(room);
         offset = next;

@@ -11,7 +11,7 @@ import type { Entry } from "../types/storage.js";
 import { type Continuation, toRestore } from "../wire/lineage.js";
 import type { JoinOk, Summary } from "../wire/protocol.js";
 import { isCounted, tailOf } from "../wire/roles.js";
-import { isRemoval, type Reader, type Row, scrub, toItem } from "../wire/rows.js";
+import { isRemoval, isRenaming, type Reader, type Row, scrub, toItem } from "../wire/rows.js";
 import type { RoomHost } from "./host.js";
 import { Log } from "./log.js";
 
@@ -35,6 +35,8 @@ export class RoomCopy<T> {
   threads: readonly UnreadThread[] = [];
   allReadUpTo = 0;
   #replies = 0;
+  /** The log's rows were all read after the items below this offset were stored. */
+  #readAfter = 0;
   #loading: Promise<void> | undefined;
 
   constructor(
@@ -139,6 +141,7 @@ export class RoomCopy<T> {
     const lost = [...this.log.truncate(from), ...acked];
     for (const { id } of acked) this.acked.delete(id);
     this.resets++;
+    this.#readAfter = 0;
     this.threads = [];
     this.allReadUpTo = 0;
     // Only the server knows whether a lost redaction still applies.
@@ -166,6 +169,7 @@ export class RoomCopy<T> {
     }
     log.first = Math.max(ok.first, (log.expired?.offset ?? 0) + 1);
     this.joinedAt = ok.next;
+    if (log.last === undefined) this.#readAfter = ok.next;
     if (!log.counted?.isExact) log.counted = ok.unread === undefined ? undefined : { unread: ok.unread, next: ok.next };
     this.identify(ok, { since: ok.since });
   }
@@ -210,6 +214,14 @@ export class RoomCopy<T> {
     if (rows.some(isRemoval)) this.host.redacted(this.log.redacted());
     for (const { kind, user, offset } of rows)
       if (kind === "erasure" && this.reader.isOwn(user!)) this.host.threads.remove(this.name, offset);
+  }
+
+  /** Gives the copy up if one of these new rows has renamed a user since it was read. Returns whether a join must replace it. */
+  dropIfRenamed(rows: readonly Row[]): boolean {
+    if (!rows.some((row) => isRenaming(row) && row.offset >= this.#readAfter)) return false;
+    this.isIncomplete = true;
+    void this.host.cache.forget();
+    return true;
   }
 
   /** An own message or edit was stored. It moves into the log when the subscription delivers it. Returns entries to save. */
@@ -261,6 +273,7 @@ export class RoomCopy<T> {
   /** Drops the log, and the acked rows before an offset. */
   #discard(before = Number.POSITIVE_INFINITY): void {
     this.resets++;
+    this.#readAfter = 0;
     this.log.clear();
     this.threads = [];
     this.allReadUpTo = 0;

@@ -12,6 +12,7 @@ export interface AccessChange {
   /** Who made the change. */
   readonly from: string;
   readonly time: number;
+  /** An erased user usually has an alias here, which begins with `~erased:`. */
   readonly user: string;
   /** What the user may do after a `grant`; otherwise empty. */
   readonly actions: readonly Action[];

@@ -27,6 +27,16 @@ export function isRemoval({ kind, redacted }: Row): boolean {
   return kind === "redaction" || kind === "erasure" || redacted === true;
 }
 
+/** Whether this is the alias that the server shows in place of an erased user's id. No user can have such an id. */
+export function isErasedUser(user: string | undefined): boolean {
+  return user?.startsWith("~erased:") === true;
+}
+
+/** Whether the server has rewritten the items before this one. It names only the alias, so a copy cannot tell which of them. */
+export function isRenaming({ kind, user }: Row): boolean {
+  return kind === "erasure" && isErasedUser(user);
+}
+
 /** Whether an older client has stored this message. The server did not tell that client which files it has. */
 export function lacksFiles({ files }: Row): boolean {
   return files?.length === 0;

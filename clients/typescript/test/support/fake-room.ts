@@ -132,6 +132,16 @@ export class FakeRoom {
     return id;
   }
 
+  /** Erases a user as a node does that can redact all of their messages. */
+  eraseAs(user: string, alias: string): void {
+    for (const item of this.items.filter(({ from }) => from === user)) {
+      if (item.kind === undefined) this.#append({ kind: "redaction", ref: item.id, from: "a", via: "room" });
+      item.from = alias;
+    }
+    for (const item of this.items) if (item.user === user) item.user = alias;
+    this.add({ kind: "erasure", user: alias, from: "a", via: "room" });
+  }
+
   say(...data: Json[]): string[] {
     return data.map((one) => this.add({ data: one }));
   }
