@@ -11,11 +11,11 @@ import type { Commands, Feature, Setting, Target } from "../wire/protocol.js";
 export async function createRoom(
   connection: Connection,
   room: string,
-  { meta, receipts, members, ifMissing, access = members ? "granted" : "token", ...others }: CreateOptions,
+  { meta, receipts, members, ifMissing, by, access = members ? "granted" : "token", ...others }: CreateOptions,
   { created, found }: { created: (life: string, isOpen: boolean) => Promise<void>; found: () => Promise<void> },
 ): Promise<{ existed: boolean } | undefined> {
   // A typo must not make a private room an open one.
-  refuseUnknown("createRoom", others, "access, meta, receipts, members, ifMissing");
+  refuseUnknown("createRoom", others, "access, meta, receipts, members, ifMissing, by");
   const isOpen = access === "token";
   const features: Feature[] = isOpen ? [] : ["grants"];
   if (meta || receipts || members || ifMissing) features.push("conversations");
@@ -25,6 +25,7 @@ export async function createRoom(
     ...toDescription({ meta, receipts }),
     members: members?.map((member) => (typeof member === "string" ? { user: member } : member)),
     if_missing: ifMissing,
+    by,
   };
   const { life, existed = false } = await connection.call("create", fields, ...features);
   if (!existed) await created(life, isOpen);

@@ -37,6 +37,8 @@ export interface CreateOptions extends Description {
   readonly members?: readonly (string | { readonly user: string; readonly actions?: readonly Action[] })[];
   /** Leaves an existing room as it is, instead of rejecting with `already_exists`. */
   readonly ifMissing?: boolean;
+  /** For a token with `manage`: the user who invites the `members`. The call is `forbidden` if one of those has blocked them. */
+  readonly by?: string;
 }
 
 /** Which messages notify a user. `default` means `all` in rooms with up to 100 grants, and `mentions` in larger ones. */

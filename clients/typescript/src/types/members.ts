@@ -39,6 +39,8 @@ export interface GrantOptions {
   readonly since?: "now" | "beginning";
   /** `false`: a new member starts with nothing unread. */
   readonly unread?: boolean;
+  /** For a token with `manage`: the user who invites. A new grant is `forbidden` if its user has blocked them. */
+  readonly by?: string;
 }
 
 /** Someone who is in a room. */

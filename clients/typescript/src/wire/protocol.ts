@@ -220,6 +220,7 @@ interface NewRoom extends Described {
   options: { access?: "token" | "granted" };
   members?: readonly { user: string; actions?: readonly Action[] }[] | undefined;
   if_missing?: boolean | undefined;
+  by?: string | undefined;
 }
 
 interface SearchQuery extends Partial<Target>, Omit<SearchOptions, "fromTime" | "toTime"> {
