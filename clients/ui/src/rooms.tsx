@@ -18,8 +18,8 @@ interface Heading {
   icon: ReactNode;
 }
 
-/** The backends name a new group by a UUID, which tells a user as little as a direct conversation's hash. */
-const GENERATED_NAME = /^group:[0-9a-f-]{36}$/;
+/** The backends name a new group by a prefix and an id, which tells a user as little as a direct conversation's hash. */
+const GENERATED_NAME = /group:[0-9a-f-]{32,}$/;
 
 /** A manager can put any JSON into a room's `meta`. */
 export const textOf = (value: unknown): string => (typeof value === "string" ? value.trim() : "");
