@@ -152,6 +152,7 @@ const OPTIONAL = {
   newConversation: "New conversation",
   startConversation: "Start conversation",
   findPeople: "Find people",
+  cannotContact: (name: string) => `You cannot contact ${name}.`,
   nobodyMatches: "Nobody matches.",
   createGroup: "Create group",
   groupName: "Group name",

@@ -224,6 +224,16 @@ test("a blocked user's writing and reading change nothing that the user sees", a
   await inspect(dot, "blocked-in-group");
 });
 
+test("the dialog names the person who cannot be invited", async () => {
+  await backend.block("eli", "quin");
+  const quin = await signIn("quin");
+  await button(quin, "New conversation").click();
+  for (const name of ["Bob Ray", "Eli Cohen"]) await quin.getByRole("checkbox", { name }).check();
+  await button(quin, "Create group").click();
+  await quin.getByText("You cannot contact Eli Cohen.").waitFor();
+  await inspect(quin, "refused-member");
+});
+
 test("a group that is created again after a lost reply exists once", async () => {
   const pia = await signIn("pia");
   await pia.route(/\/ask/, (route) => route.fetch().then(() => route.abort()), { times: 1 });

@@ -22,7 +22,7 @@ export type AskBackend = (request: BackendRequest & { readonly from: string }) =
 
 interface Answer {
   readonly room?: string;
-  readonly error?: { readonly code: ErrorCode; readonly message: string };
+  readonly error?: { readonly code: ErrorCode; readonly message: string; readonly user?: string };
 }
 
 type Creation = Extract<BackendRequest, { type: "create" }>;
@@ -57,7 +57,7 @@ export async function requestFrom(client: Client, askBackend: AskBackend, reques
     throw new TypeError("askBackend: expected the parsed JSON of the backend's answer");
   }
   const { room, error } = answer as Answer;
-  if (error) throw new RoomkeeperError(error.code, error.message, false);
+  if (error) throw new RoomkeeperError(error.code, error.message, false, { user: error.user });
   if (request.type === "create") unconfirmed.delete(client);
   return room;
 }

@@ -78,6 +78,7 @@ export interface ErrorDetails {
   readonly cause?: unknown;
   readonly until?: number | undefined;
   readonly file?: LargeFile | undefined;
+  readonly user?: string | undefined;
 }
 
 /** The errors that this package rejects with or shows in a snapshot. */
@@ -94,6 +95,8 @@ export class RoomkeeperError extends Error {
   readonly until?: number | undefined;
   /** With the cause `client_file_too_large`. */
   readonly file?: LargeFile | undefined;
+  /** From `requestFrom`: the user who may not be contacted. */
+  readonly user?: string | undefined;
 
   constructor(code: ErrorCode, message: string, retry: boolean, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
@@ -104,6 +107,7 @@ export class RoomkeeperError extends Error {
     this.reason = this.items[0]?.reason;
     this.until = details.until;
     this.file = details.file;
+    this.user = details.user;
   }
 
   /** For the token callback: nobody is signed in. The client stops asking until `connect` is called. */

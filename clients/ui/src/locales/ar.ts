@@ -158,6 +158,7 @@ export const ar: AllTexts = {
   newConversation: "محادثة جديدة",
   startConversation: "بدء المحادثة",
   findPeople: "البحث عن أشخاص",
+  cannotContact: (name) => `لا يمكنك التواصل مع ${isolated(name)}.`,
   nobodyMatches: "لا يوجد شخص مطابق.",
   createGroup: "إنشاء مجموعة",
   groupName: "اسم المجموعة",

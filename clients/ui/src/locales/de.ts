@@ -151,6 +151,7 @@ export const de: AllTexts = {
   newConversation: "Neue Unterhaltung",
   startConversation: "Unterhaltung beginnen",
   findPeople: "Personen suchen",
+  cannotContact: (name) => `Du kannst ${name} nicht kontaktieren.`,
   nobodyMatches: "Niemand gefunden.",
   createGroup: "Gruppe erstellen",
   groupName: "Gruppenname",

@@ -152,6 +152,7 @@ export const es: AllTexts = {
   newConversation: "Nueva conversación",
   startConversation: "Iniciar conversación",
   findPeople: "Buscar personas",
+  cannotContact: (name) => `No puedes contactar con ${name}.`,
   nobodyMatches: "No se ha encontrado a nadie.",
   createGroup: "Crear grupo",
   groupName: "Nombre del grupo",

@@ -151,6 +151,7 @@ export const fr: AllTexts = {
   newConversation: "Nouvelle conversation",
   startConversation: "Démarrer la conversation",
   findPeople: "Rechercher des personnes",
+  cannotContact: (name) => `Vous ne pouvez pas contacter ${name}.`,
   nobodyMatches: "Personne ne correspond.",
   createGroup: "Créer le groupe",
   groupName: "Nom du groupe",

@@ -1,4 +1,5 @@
 /** Finds people, to start a conversation with them or to invite them. */
+import { RoomkeeperError } from "@roomkeeper/client";
 import { useMessenger } from "@roomkeeper/react";
 import { useEffect, useState } from "react";
 
@@ -6,6 +7,7 @@ import { Portrait } from "../avatar.js";
 import { useChat } from "../context.js";
 import { useLatest } from "../latest.js";
 import { Problem } from "../parts.js";
+import type { AllTexts } from "../texts.js";
 import type { Person } from "../types.js";
 import { FormDialog } from "./parts.js";
 import type { SendRequest } from "./requests.js";
@@ -100,6 +102,12 @@ interface DialogProps {
   onClose: () => void;
 }
 
+/** Says which of the chosen people the backend has refused, so that the user can leave them out. */
+function nameRefused(error: unknown, chosen: Chosen, texts: AllTexts): never {
+  const person = error instanceof RoomkeeperError && error.user !== undefined ? chosen.get(error.user) : undefined;
+  throw person ? new Error(texts.cannotContact(person.name), { cause: error }) : error;
+}
+
 /** One person without a name makes a direct conversation. Anything else makes a group. */
 export function NewConversation({ send, onClose }: DialogProps) {
   const { texts, goTo } = useChat();
@@ -115,7 +123,7 @@ export function NewConversation({ send, onClose }: DialogProps) {
       title={texts.newConversation}
       submitLabel={isGroup ? texts.createGroup : texts.startConversation}
       isIncomplete={users.length === 0}
-      onSubmit={start}
+      onSubmit={() => start().catch((error) => nameRefused(error, chosen, texts))}
       onClose={onClose}
     >
       <Picker excluded={[]} chosen={chosen} onChange={setChosen} />
@@ -135,7 +143,7 @@ export function Invitation({ room, members, send, onClose }: DialogProps & { roo
       title={texts.invite}
       submitLabel={texts.invite}
       isIncomplete={chosen.size === 0}
-      onSubmit={() => send({ type: "invite", room, users: [...chosen.keys()] })}
+      onSubmit={() => send({ type: "invite", room, users: [...chosen.keys()] }).catch((error) => nameRefused(error, chosen, texts))}
       onClose={onClose}
     >
       <Picker excluded={members} chosen={chosen} onChange={setChosen} />
