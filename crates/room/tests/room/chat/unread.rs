@@ -290,7 +290,7 @@ fn messages_of_a_blocked_sender_are_not_new_until_the_block_ends() {
 
     assert_eq!(chat.after(super::blocks::copy("bob", 1, &["eve"])), [1, 0, 0, 0, 0]);
     assert_eq!(chat.unread_replies(), 0);
-    assert_eq!(chat.news("cat").counts.unread, 153);
+    assert_eq!(chat.news("cat").counts.unread, 152, "all after her own message");
     let (info, mut tail) = (chat.shard.info(), Tail::default());
     tail.advance(&chat.shard.rows, &info).unwrap();
     let blocked = chat.news("bob").blocked;
