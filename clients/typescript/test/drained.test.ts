@@ -104,6 +104,7 @@ describe("close", () => {
     const client = connect({ storage: storageOf() });
     client.room("a").send("hi");
     expect(await outcome(client.close(options))).toBe("done");
+    expect(await outcome(client.close())).toBe("done");
   });
 
   it.each([

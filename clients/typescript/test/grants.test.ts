@@ -163,13 +163,13 @@ it("the server refuses edits of other users' messages, and of redacted ones", as
   await expect.poll(() => stored(theirs)).toEqual(["secret"]);
   theirs.edit(theirs.getSnapshot().messages[0]!.id, "forged");
   const own = theirs.send("rude");
-  await bob.outbox.drained();
+  await expect(bob.outbox.drained()).rejects.toMatchObject({ code: "forbidden" });
   bob.disconnect();
   theirs.edit(own, "polite");
   room.redact(own);
   await ann.outbox.drained();
   bob.connect();
-  await expect(bob.outbox.drained()).rejects.toMatchObject({ code: "forbidden" });
+  await expect(bob.outbox.drained()).rejects.toMatchObject({ code: "gone" });
   expect(bob.outbox.getSnapshot().messages.map(({ error }) => error?.code)).toEqual(["forbidden", "gone"]);
   await expect.poll(() => theirs.getSnapshot().items).toMatchObject([{ data: "secret" }, { id: own, redacted: { own: true } }]);
 });

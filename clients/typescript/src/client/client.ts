@@ -302,7 +302,7 @@ class ClientState {
       // A wipe closes the client only if it succeeds, and reports its error to its own caller.
       close: (options?: { discard?: boolean }) => {
         this.#delivery.isClosing = true;
-        const close = () => (options?.discard ? this.#close() : this.#delivery.drain.close(() => this.#close()));
+        const close = () => this.#delivery.drain.close(() => this.#close(), options?.discard);
         this.#closing = this.#wiping?.catch(close) ?? close();
         return this.#closing;
       },

@@ -33,11 +33,11 @@ export class Drain {
   }
 
   /** Sends what the storage cannot keep, then calls `end`, and rejects if messages are lost. If none wait, it calls `end` at once. */
-  async close(end: () => Promise<void>): Promise<void> {
+  async close(end: () => Promise<void>, mayDiscard: boolean | undefined): Promise<void> {
     const { queue, connection } = this;
     const isNew = queue.reported.watch();
     const maySend = () => ["connecting", "online", "waiting"].includes(connection.state.getSnapshot().status);
-    if (maySend() && !queue.isEmpty) {
+    if (!mayDiscard && maySend() && !queue.isEmpty) {
       // Only the write tells what the storage keeps.
       await queue.disk.commit();
       const isSafe = (group: Group) => group.ended || queue.disk.keeps(group);
@@ -49,7 +49,7 @@ export class Drain {
     // This includes the groups of a user who has signed out.
     const lost = queue.view.table.all().filter((group) => isNew(group) && !queue.disk.keeps(group));
     queue.reported.add(lost);
-    if (lost.length > 0) throw lossOf(lost, cause);
+    if (lost.length > 0 && !mayDiscard) throw lossOf(lost, cause);
   }
 
   #until(isOver: () => boolean): Promise<void> {
