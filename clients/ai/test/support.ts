@@ -120,7 +120,7 @@ export function newChat(kind: "assistant" | "worker" | "direct" | "picky" | "pla
 
   function connect(user: string) {
     const client = createClient({ url: `http://127.0.0.1:${node.port}`, user, WebSocket });
-    onTestFinished(() => client.close());
+    onTestFinished(() => client.close({ discard: true }));
     // Small pages, so that loading takes several.
     return { client, room: client.room(name, { page: 3 }) };
   }

@@ -126,7 +126,7 @@ describe("the bound on bytes", () => {
     server.files.bytesMax = 2 ** 32;
     server.features.pop();
     const { client, room } = await page();
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toThrow("does not support files");
     client.outbox.retry(id);
     await settled(client.outbox.drained());
     expect(() => room.send("video", { files: [large(rest)] })).toThrow(full);

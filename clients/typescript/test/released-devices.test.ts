@@ -36,7 +36,7 @@ describe("a folder", () => {
 
   function open(user: string, storage?: Storage): Client {
     const client = createClient({ url: url(), WebSocket, user, ...(storage && { storage, connect: false }) });
-    onTestFinished(() => client.close());
+    onTestFinished(() => client.close({ discard: true }));
     return client;
   }
 

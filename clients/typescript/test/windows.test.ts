@@ -89,7 +89,7 @@ it("a refused part does not take other messages with it", async () => {
   await clients[0]!.outbox.discard(stream.id);
   stream.append("orphan");
   room.send("plain");
-  await sent();
+  await expect(sent()).rejects.toMatchObject({ retry: false });
   expect(stored(await open(theirs))).toEqual([0, "plain"]);
 });
 
@@ -110,7 +110,7 @@ it.each([
   expect((await fetch(`${path}/import`, { method: "POST", body })).ok).toBe(true);
   stream.append("sign ");
   stream.end("it");
-  await sent();
+  await Promise.allSettled([sent()]);
   expect(clients[0]!.outbox.getSnapshot().messages.map(({ error }) => error?.code)).toEqual(refusals);
   expect((await open(theirs.window())).getSnapshot().messages.at(-1)).toMatchObject(message);
 });
