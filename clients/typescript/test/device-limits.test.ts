@@ -128,7 +128,7 @@ describe("the bound on bytes", () => {
     const { client, room } = await page();
     await expect(settled(client.outbox.drained())).rejects.toThrow("does not support files");
     client.outbox.retry(id);
-    await settled(client.outbox.drained());
+    await expect(settled(client.outbox.drained())).rejects.toThrow("does not support files");
     expect(() => room.send("video", { files: [large(rest)] })).toThrow(full);
     await client.outbox.discard(pending(client)[0]!.id);
     room.send("video", { files: [large(rest)] });
