@@ -43,7 +43,7 @@ fn imported_restriction_ends_at_its_time() {
 fn error_names_the_line_and_the_fault() {
     for (from, to, expected) in [
         (r#"{"title": "Bike"}"#, "[]", "line 2: meta: expected a JSON object"),
-        (r#","access":"granted""#, "", "line 2: receipts: only a room"),
+        (r#""access":"granted""#, r#""access":"token""#, "line 2: receipts: only a room"),
         (r#"{"mentions""#, r#"{"unread":false,"mentions""#, "line 3: attributes: "),
         (r#""bob","level""#, r#""ann","level""#, "line 7: the user has a notification setting already"),
         (r#""until":2000"#, r#""until":9007199254740992"#, "line 8: a time is not below"),

@@ -1,14 +1,14 @@
 //! Reading and writing the file.
 
 use crate::shard::{Shard, parse};
-use crate::{ROOM, VERSION_1};
+use crate::{ROOM, VERSION_1, with_access};
 use roomkeeper_room::Table;
 
 #[test]
-fn sample_of_version_1_is_imported_and_exported_unchanged() {
+fn sample_of_version_1_is_imported_and_exported_with_its_access() {
     let mut shard = Shard::new();
     shard.import(ROOM, VERSION_1, false).unwrap();
-    assert_eq!(shard.export(ROOM), VERSION_1);
+    assert_eq!(shard.export(ROOM), with_access(VERSION_1));
 }
 
 #[test]
@@ -36,10 +36,12 @@ fn sample_of_version_3_keeps_the_origin_of_a_grant() {
 }
 
 #[test]
-fn odd_times_are_refused_with_their_line_unless_a_release_may_have_written_them() {
+fn missing_access_and_odd_times_are_refused_with_their_line_unless_a_release_may_have_written_them() {
     let exported = include_str!("version-2.jsonl");
     let (header, records) = exported.split_once('\n').unwrap();
     let generated = format!("{}}}}}\n{records}", header.split_once(r#","lineage""#).unwrap().0);
+    assert!(parse(&generated).unwrap_err().starts_with("line 1: options.access: expected"));
+    let generated = with_access(&generated);
     parse(&generated).unwrap();
     for (time, fault) in
         [("599", "is before"), ("1700000000", "like seconds"), ("1700000000000100", "like microseconds")]
@@ -80,7 +82,7 @@ fn room_of_format_1_keeps_its_cursors_without_users() {
     let old = VERSION_1.replace(r#""creator":"ann","#, "").replace(r#""user":"ann","#, "");
     let mut shard = Shard::new();
     shard.import(ROOM, &old, false).unwrap();
-    assert_eq!(shard.export(ROOM), old);
+    assert_eq!(shard.export(ROOM), with_access(&old));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use roomkeeper_types::{
 };
 
 use crate::shard::{Shard, command};
-use crate::{ROOM, VERSION_1};
+use crate::{ROOM, VERSION_1, with_access};
 
 const WITH_GRANTS: &str = include_str!("with-grants.jsonl");
 
@@ -178,7 +178,7 @@ fn existing_room_stays_whole_until_the_last_step_replaces_it() {
     );
     assert_eq!(shard.export("chat"), before);
     shard.import("chat", VERSION_1, true).unwrap();
-    assert_eq!(shard.export("chat"), VERSION_1.replacen(ROOM, "chat", 1));
+    assert_eq!(shard.export("chat"), with_access(VERSION_1).replacen(ROOM, "chat", 1));
 
     // Every counter is right, so everything can be swept and deleted.
     shard.sweep_after(CURSOR_IDLE_MS);

@@ -12,3 +12,8 @@ mod shard;
 /// Has every kind of line. Every release must read it, so it never changes.
 const VERSION_1: &str = include_str!("version-1.jsonl");
 const ROOM: &str = "quiz:1";
+
+/// A sample of an open room as this release writes it. Earlier ones left its access out.
+fn with_access(sample: &str) -> String {
+    sample.replacen(r#""proofs":true"#, r#""proofs":true,"access":"token""#, 1)
+}

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{asking, bearer, master, nodes, open, rest, token_with_role};
+use super::{asking, backend, bearer, master, nodes, open, rest, token_with_role};
 use crate::common::{Cluster, Rest, apps, config};
 
 /// These fields of each act in the audit log of the node with this client URL.
@@ -42,19 +42,14 @@ async fn node_with_admin_path(path: &'static str) -> (Cluster, String, String) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn valid_token_names_who_acted_also_on_loopback_and_without_a_role() {
+async fn valid_token_names_who_acted_also_without_a_role() {
     let (_cluster, url, port) = node_with_admin_path("/v1/change").await;
-    for (token, host) in [
-        (token_with_role(Some("viewer")), "localhost"),
-        (master("bob"), "localhost"),
-        ("a.b.c".to_owned(), "localhost"),
-        (master("eve"), "behind-a-proxy.example"),
-    ] {
+    for token in [token_with_role(Some("operator")), master("bob"), "a.b.c".to_owned(), backend("eve")] {
         let admin = Rest::new(&port).with("roomkeeper-admin", "1").with("roomkeeper-user", "root");
-        admin.with("host", host).with("authorization", bearer(&token)).post("/v1/change", json!({})).await;
+        admin.with("authorization", bearer(&token)).post("/v1/change", json!({})).await;
     }
     let expected =
-        json!([["ann", "admin", 200], ["bob", "admin", 200], ["root", "admin", 200], ["eve", null, 403]]);
+        json!([["ann", "operator", 200], ["bob", "viewer", 403], [null, null, 401], ["eve", null, 403]]);
     assert_eq!(acts(&url, &["user", "role", "status"]).await, expected);
 }
 

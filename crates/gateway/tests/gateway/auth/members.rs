@@ -154,8 +154,8 @@ async fn member_creates_only_private_rooms() {
     bob.ok("publish", message("~bob:notes")).await;
 }
 
-#[test]
-fn member_is_refused_until_the_upgrade_is_finished() {
+#[tokio::test(start_paused = true)]
+async fn member_is_refused_until_the_upgrade_is_finished() {
     let access = asking().with_format(|| false);
     assert!(access.by_token(&token("bob", scope("*", &EVERYTHING)), None).is_ok());
     let error = access.by_token(&token("bob", scope("*", &["member", "history"])), None).unwrap_err();

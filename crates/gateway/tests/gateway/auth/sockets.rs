@@ -169,7 +169,7 @@ async fn service_map_and_rooms_ask_for_a_token_and_health_does_not() {
 async fn service_map_has_peer_and_admin_addresses_for_tokens_with_a_role_only() {
     let (_cluster, owner, _) = nodes().await;
     for (token, shown) in [
-        (master("ann"), false),
+        (super::backend("ann"), false),
         (super::token_with_role(None), false),
         (super::token_with_role(Some("viewer")), true),
     ] {
