@@ -215,25 +215,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn shared_samples_are_sent_as_expected() {
-        let media = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/media");
-        let names: Vec<_> =
-            std::fs::read_dir(media.join("taken")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-        assert!(!names.is_empty());
-        for name in names {
-            let mut file = NewFile::open(media.join("taken").join(&name)).await.unwrap();
-            let mut sent = Vec::new();
-            // The pieces end inside of headers and coordinates.
-            for offset in (0..file.attachment.size).step_by(7) {
-                sent.extend(file.read_at(offset, 7).await.unwrap());
-            }
-            assert!(sent == std::fs::read(media.join("overwritten").join(&name)).unwrap(), "{name:?}");
-            let may_keep = name.to_string_lossy().starts_with("may-keep-");
-            assert_eq!(file.may_keep_location().await.unwrap(), may_keep, "{name:?}");
-        }
-    }
-
-    #[tokio::test]
     async fn folder_and_file_that_shrinks_are_errors() {
         let folder = tempfile::tempdir().unwrap();
         let error = NewFile::open(folder.path()).await.unwrap_err();

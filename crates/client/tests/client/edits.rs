@@ -167,7 +167,7 @@ async fn erasure_with_an_alias_removes_the_name_and_the_content_from_the_open_fo
     let erasure = Attributes::of_user(ItemKind::Erasure, ALIAS.parse().unwrap(), Actions::NONE);
     cluster.append("op", erasure, Data::Withheld);
     shows(&timeline, "- kept erasure").await;
-    outbox.close().await;
+    outbox.close().await.unwrap();
     let files = on_disk(folder.path());
     assert!(files.contains(ALIAS) && !files.contains("eve@") && !files.contains("secret"), "{files}");
 }

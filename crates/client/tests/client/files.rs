@@ -1,5 +1,7 @@
 //! Uploads, downloads and links, and what becomes of the files of a redacted message.
 
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
@@ -65,6 +67,25 @@ async fn upload_is_sent_in_pieces_and_resumes_where_it_broke_off() {
         cluster.files().requests,
         ["POST", "PATCH 0", "HEAD", "PATCH 2097152", "PATCH 6291456", "POST"]
     );
+}
+
+#[tokio::test]
+async fn samples_of_all_sdks_lose_their_location() {
+    let cluster = cluster_with_files().await;
+    let (client, _) = open(&cluster, |_| {});
+    let media = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/media");
+    let names: Vec<_> =
+        fs::read_dir(media.join("taken")).unwrap().map(|it| it.unwrap().file_name()).collect();
+    assert!(!names.is_empty());
+    for name in names {
+        let mut file = NewFile::open(media.join("taken").join(&name)).await.unwrap();
+        let may_keep = name.to_string_lossy().starts_with("may-keep-");
+        assert_eq!(file.may_keep_location().await.unwrap(), may_keep, "{name:?}");
+        let uploaded = client.upload(&room(), &mut file).await.unwrap();
+        let expected = fs::read(media.join("overwritten").join(&name)).unwrap();
+        let is_expected = cluster.files().uploads[&uploaded.id] == expected;
+        assert!(is_expected, "{name:?}");
+    }
 }
 
 #[tokio::test]

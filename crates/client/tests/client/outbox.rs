@@ -284,7 +284,7 @@ async fn close_delivers_or_reports_what_the_disk_has_not_taken() {
         let outbox = online(&cluster, &path).await;
         outbox.disconnect();
         fs::remove_dir_all(&path).unwrap();
-        let large = Data::json_string(&"x".repeat(1 << 19));
+        let large = Data::json_string(&"x".repeat(60_000));
         // The open file takes messages until it is written anew.
         while outbox.send(&room(), large.clone()).unwrap().saved().await.is_ok() {}
         let unsent = outbox.view().messages.len();

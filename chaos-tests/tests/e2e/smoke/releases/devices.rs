@@ -154,8 +154,8 @@ async fn changes_of_two_users_of_0_3_are_sent() -> Done {
     shows(&outbox.timeline(&"seen".parse()?), &["uno edited", "redacted", "Grant", "reaction quiet"], &[])
         .await?;
     outbox.connect();
-    outbox.drained().await;
-    outbox.close().await;
+    outbox.drained().await?;
+    outbox.close().await?;
 
     let outbox = device.open_offline("bob", "").await?;
     outbox.connect();
