@@ -15,6 +15,7 @@ pub(crate) const STEP_MAX: usize = 1_000;
 
 /// Each step is idempotent.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "nearly every step is the large one")]
 pub(crate) enum Step {
     Erase(Erase),
     DeleteSession,
