@@ -2,16 +2,14 @@
 import { readFileSync } from "node:fs";
 
 export function isUser(user: unknown): user is string {
+  // No URL's path can hold `.` or `..`.
+  if (typeof user !== "string" || ["", ".", ".."].includes(user)) return false;
   // A lone surrogate has no UTF-8, so two such ids could become the same user.
-  return typeof user === "string" && user !== "" && Buffer.byteLength(user) <= 128 && !/[\p{Cc}\p{Cs}]/u.test(user);
-}
-
-export function checkDelay(delayMs: number): void {
-  if (!Number.isInteger(delayMs) || delayMs <= 0) throw new TypeError("delayMs: expected a positive integer");
+  return Buffer.byteLength(user) <= 128 && !/[\p{Cc}\p{Cs}]/u.test(user);
 }
 
 export function checkUser(user: string): void {
-  if (!isUser(user)) throw new TypeError("user: expected a string of 1 to 128 bytes without control characters");
+  if (!isUser(user)) throw new TypeError('user: expected a string of 1 to 128 bytes without control characters, other than "." and ".."');
 }
 
 /** Errors name the file, and never repeat its content. */

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { attempt, type Outcome } from "./attempt.js";
 import { RefusedError, UnavailableError, UnknownOutcomeError } from "./errors.js";
-import type { Method } from "./types.js";
+import type { Method, TokenAction } from "./types.js";
 
 /** A node answers within 10 s, if only with `timeout`. */
 const ATTEMPT_MS = 12_000;
@@ -16,26 +16,37 @@ export interface Command {
   body?: object | undefined;
   /** Whether a write may be sent again after an unknown outcome. Reads always may. */
   isIdempotent?: boolean;
-  /** For a publish: the message's id, and the path of the room that it creates if that is missing. */
-  message?: { id: string; roomPath: string };
-  /** The default is the backend itself. */
+  /** For a publish: the message's id, its room, and whether even the first attempt must name the room's life. */
+  message?: { id: string; roomPath: string; needsLife: boolean };
+  /** The default is the backend with its own token. */
   as?: Caller;
 }
 
-/** A user whom the backend acts for: in their own rooms, and as a member in the rooms that match `room`. */
+/** The claims of a token that the backend signs for one request. Without a key, the backend's own token must have these rights. */
 export interface Caller {
-  user: string;
-  room?: string;
+  /** The default is the backend's own user. Acting for another needs the key. */
+  user?: string;
+  scopes: Record<string, readonly TokenAction[]>;
+  role?: "admin";
 }
 
-interface Settings {
-  url: string | readonly string[];
+/** May read and change every user's blocks. */
+export const MANAGER: Caller = { scopes: { "*": ["manage"] } };
+
+/** Reads the rooms that match `rooms` as this user, so that the node applies their grants. */
+export const readerOf = (user: string, rooms: string): Caller => ({ user, scopes: { [rooms]: ["subscribe", "history"] } });
+
+export interface Transport {
   ca: string | Buffer | undefined;
   timeoutMs: number;
-  /** Whether `url` names admin ports, which neither relay nor have the routes of the protocol. */
-  isAdmin?: boolean;
   /** Returns the header that names the caller. */
   identify(caller: Caller | undefined): Promise<Record<string, string>>;
+}
+
+interface Settings extends Transport {
+  url: string | readonly string[];
+  /** Whether `url` names admin ports, which neither relay nor have the routes of the protocol. */
+  isAdmin?: boolean;
 }
 
 const backoffMs = (failures: number): number => (10 + 10 * Math.random()) * 2 ** Math.min(failures, 7);
@@ -66,8 +77,8 @@ export class Nodes {
     let mayHaveRun = false;
     try {
       for (let attempts = 1; ; attempts++) {
-        if (mayHaveRun && message && path === command.path) {
-          // The room may have stored the message and then been deleted. A retry that names its life cannot create it again.
+        if (message && (mayHaveRun || message.needsLife) && path === command.path) {
+          // A publish that names a life creates no room, not even one that has stored the message and then been deleted.
           const { life } = await this.call<{ life: string }>({ method: "GET", path: message.roomPath }, deadline);
           path += `?life=${life}`;
         }
@@ -100,7 +111,11 @@ export class Nodes {
     const url = new URL(address);
     // The node relays, so the token reaches only the configured addresses.
     if (!isAdmin) url.searchParams.set("route", "proxy");
-    const headers = { ...(await identify(as)), ...(body && { "Content-Type": "application/json", "Content-Length": body.length }) };
+    const headers = {
+      ...(await identify(as)),
+      ...(isAdmin && { "Roomkeeper-Admin": "1" }),
+      ...(body && { "Content-Type": "application/json", "Content-Length": body.length }),
+    };
     // With a short timeout, a silent node must leave time for another.
     const shareMs = timeoutMs / Math.min(this.#urls.length, 2);
     const attemptMs = Math.max(50, Math.min(ATTEMPT_MS, shareMs, deadline - performance.now()));
@@ -133,11 +148,13 @@ function parseUrls(given: string | readonly string[]): string[] {
   return urls;
 }
 
-export function pathOfRoom(room: string): string {
+export function encodeRoom(room: string): string {
   // These would select another route.
   if (typeof room !== "string" || ["", ".", ".."].includes(room)) throw new TypeError(`room: ${JSON.stringify(room)} is not a valid name`);
-  return `/v1/rooms/${encodeURIComponent(room)}`;
+  return encodeURIComponent(room);
 }
+
+export const pathOfRoom = (room: string): string => `/v1/rooms/${encodeRoom(room)}`;
 
 /** The name of a room that only this user can open. */
 export const ownRoom = (user: string, name: string): string => `~${user.replaceAll("%", "%25").replaceAll(":", "%3A")}:${name}`;

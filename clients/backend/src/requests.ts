@@ -1,24 +1,29 @@
 /** Answers what a user's page asks of the backend. Nothing in a request is trusted. */
-import { randomUUID } from "node:crypto";
+import { validate as isUuid, v4 as uuid, v5 as uuidOfName } from "uuid";
 
 import type { Backend } from "./backend.js";
 import { RefusedError } from "./errors.js";
 import { isUser } from "./input.js";
-import { type Nodes, pathOfRoom } from "./nodes.js";
-import { appointSuccessor } from "./successors.js";
+import { type Nodes, pathOfRoom, readerOf } from "./nodes.js";
 import { ALL_ACTIONS } from "./tokens.js";
-import type { Answer, Grant, Item, Message, Meta, Policy } from "./types.js";
+import type { Answer, Grant, Message, Meta, Policy } from "./types.js";
+import { readStanding } from "./users.js";
 
 /** `create` takes 100 members, including the creator. */
 const INVITED_MAX = 99;
-/** A room's log begins with the grants of its first members. */
-const FIRST_GRANTS_MAX = 100;
 const TITLE_LENGTH_MAX = 200;
 const REASON_LENGTH_MAX = 2000;
 const OTHER_USER = "You are signed out, because another user has signed in.";
 
 function refuse(code: "bad_request" | "forbidden", message: string): never {
   throw new RefusedError(code === "forbidden" ? 403 : 400, { code, message });
+}
+
+/** The policy and a block have the same refusal, so that it does not reveal the block. */
+class ContactRefusal extends RefusedError {
+  constructor(readonly user: string) {
+    super(403, { code: "forbidden", message: `you may not contact ${user}` });
+  }
 }
 
 export async function answerRequest(backend: Backend, nodes: Nodes, user: string, request: unknown, policy: Policy): Promise<Answer> {
@@ -30,7 +35,7 @@ export async function answerRequest(backend: Backend, nodes: Nodes, user: string
   } catch (error) {
     // A wrong key is no answer to the user, and belongs in the backend's log.
     if (!(error instanceof RefusedError) || error.code === "unauthorized") throw error;
-    return { error: { code: error.code, message: error.details.message } };
+    return { error: { code: error.code, message: error.details.message, ...(error instanceof ContactRefusal && { user: error.user }) } };
   }
 }
 
@@ -55,8 +60,6 @@ class UserRequest {
       case "leave":
         await backend.leave(this.#room(), user);
         return {};
-      case "appoint":
-        return this.#appoint();
       case "block":
         await backend.block(user, this.#other(this.fields["user"]));
         return {};
@@ -66,21 +69,25 @@ class UserRequest {
       case "report":
         return this.#report();
       default:
-        return refuse("bad_request", "type: expected open, create, invite, leave, appoint, block, unblock or report");
+        return refuse("bad_request", "type: expected open, create, invite, leave, block, unblock or report");
     }
   }
 
   async #open(): Promise<Answer> {
     const other = this.#other(this.fields["user"]);
-    await this.#requireContact(other);
-    return { room: await this.backend.direct(this.user, other) };
+    await this.#requireActiveUser();
+    if (!(await this.#mayContact(other))) throw new ContactRefusal(other);
+    return { room: await this.backend.direct(this.user, other, { prefix: this.#prefixed("dm:") }) };
   }
 
   async #create(): Promise<Answer> {
     const title = this.#text("title", TITLE_LENGTH_MAX);
+    const { id = uuid() } = this.fields;
+    if (typeof id !== "string" || !isUuid(id)) refuse("bad_request", "id: expected a UUID");
     const members = [{ user: this.user, actions: ALL_ACTIONS }, ...(await this.#invited())];
-    const room = `group:${randomUUID()}`;
-    await this.backend.create(room, { members, meta: { title }, receipts: true, ifMissing: true });
+    // A repeated request names the same room, and no other user's request does. The Python package derives the same name.
+    const room = this.#prefixed(`group:${uuidOfName(this.user, id)}`);
+    await this.backend.create(room, { members, by: this.user, meta: { title }, receipts: true, ifMissing: true });
     return { room };
   }
 
@@ -93,23 +100,8 @@ class UserRequest {
     if (meta?.["direct"] === true) refuse("forbidden", "a direct conversation takes no further members");
     for (const other of await this.#invited()) {
       // The backend's grant would otherwise show more of the past than the manager may see.
-      if (!grants.has(other)) await this.backend.grant(room, other, { since: "now" });
+      if (!grants.has(other)) await this.backend.grant(room, other, { since: "now", by: this.user });
     }
-    return {};
-  }
-
-  /** Only an erasure can take a room's last manager away. A room that began without one is meant to have none. */
-  async #appoint(): Promise<Answer> {
-    const room = this.#room();
-    const grants = await this.#grantsOf(room);
-    if (!grants.has(this.user)) refuse("forbidden", "only a member may ask for a manager");
-    const members = [...grants.values()];
-    if (members.some(({ actions }) => actions.includes("manage"))) return {};
-    const path = `${pathOfRoom(room)}/messages?from=beginning&limit=${FIRST_GRANTS_MAX}`;
-    const { items } = await this.backend.request<{ items: Item[] }>("GET", path);
-    const { meta } = await this.backend.request<{ meta?: Meta }>("GET", pathOfRoom(room));
-    const hadManager = items.some(({ kind, actions }) => kind === "grant" && actions?.includes("manage"));
-    if (hadManager && meta?.["direct"] !== true) await appointSuccessor(this.backend, room, members);
     return {};
   }
 
@@ -125,29 +117,42 @@ class UserRequest {
     const room = this.#room();
     const reason = this.#text("reason", REASON_LENGTH_MAX);
     const id = this.#text("message", 36).toLowerCase();
+    await this.#requireActiveUser();
     const path = `${pathOfRoom(room)}/messages?${new URLSearchParams({ current: "true", id, limit: "1" })}`;
-    const { items } = await this.nodes.call<{ items: Message[] }>({ method: "GET", path, as: { user: this.user, room } });
+    const { items } = await this.nodes.call<{ items: Message[] }>({ method: "GET", path, as: readerOf(this.user, room) });
     const message = items.find((item) => item.id === id) ?? refuse("bad_request", "message: expected the id of a message");
     await onReport({ reporter: this.user, room, message, reason });
     return {};
   }
 
-  /** The users whom the request adds to a group. A refusal does not reveal whether a block is its cause. */
+  /**
+   * The users whom the request adds to a group. The cluster refuses a blocked invitation too, but only after the earlier ones have taken
+   * effect, and that difference from the policy's refusal would reveal the block.
+   */
   async #invited(): Promise<string[]> {
     const { users } = this.fields;
     if (!Array.isArray(users) || users.length < 1 || users.length > INVITED_MAX) {
       refuse("bad_request", `users: expected 1 to ${INVITED_MAX} ids`);
     }
     const others = [...new Set(users.map((each) => this.#other(each)))];
+    await this.#requireActiveUser();
     for (const other of others) {
-      await this.#requireContact(other);
-      if ((await this.backend.blocked(other)).includes(this.user)) refuse("forbidden", `you may not contact ${other}`);
+      if (!(await this.#mayContact(other)) || (await this.backend.blocked(other)).includes(this.user)) throw new ContactRefusal(other);
     }
     return others;
   }
 
-  async #requireContact(other: string): Promise<void> {
-    if (!(await this.policy.mayContact?.(this.user, other))) refuse("forbidden", `you may not contact ${other}`);
+  /** The site's own sign-in can outlast a lock-out at the cluster. */
+  async #requireActiveUser(): Promise<void> {
+    if ((await readStanding(this.nodes, this.user)).locked_out) refuse("forbidden", "your account is locked");
+  }
+
+  async #mayContact(other: string): Promise<boolean> {
+    return (await this.policy.mayContact?.(this.user, other)) ?? false;
+  }
+
+  #prefixed(name: string): string {
+    return (this.policy.prefix ?? "") + name;
   }
 
   #other(id: unknown): string {

@@ -2,11 +2,10 @@
 import { createHmac, createPrivateKey, type KeyObject, randomUUID, sign } from "node:crypto";
 
 import { checkUser, parseSecretFile } from "./input.js";
-import type { Action } from "./types.js";
+import type { Action, TokenAction } from "./types.js";
 
-/** Without `create` and `manage`, users can neither claim a room's name nor enter a private channel without a grant. */
-export const MEMBER_ACTIONS: readonly Action[] = ["publish", "subscribe", "history", "presence"];
-export const ALL_ACTIONS: readonly Action[] = [...MEMBER_ACTIONS, "create", "delete", "manage"];
+export const ALL_ACTIONS: readonly Action[] = ["publish", "subscribe", "history", "presence", "create", "delete", "manage"];
+const TOKEN_ACTIONS: readonly TokenAction[] = ["member", ...ALL_ACTIONS];
 
 const TOKEN_BYTES_MAX = 8192;
 const SECRET_BYTES_MIN = 32;
@@ -56,7 +55,7 @@ export class SigningKey {
   }
 
   /** Returns a JWT. `scopes` maps patterns such as `chat:*` to actions. */
-  sign(user: string, scopes: Record<string, readonly Action[]> = {}, { ttlSeconds = 3600, role, id }: TokenOptions = {}): string {
+  sign(user: string, scopes: Record<string, readonly TokenAction[]> = {}, { ttlSeconds = 3600, role, id }: TokenOptions = {}): string {
     checkUser(user);
     if (!Number.isFinite(ttlSeconds) || ttlSeconds < 1) throw new TypeError("ttlSeconds: expected at least one second");
     const now = Math.floor(Date.now() / 1000);
@@ -77,10 +76,10 @@ export class SigningKey {
   }
 }
 
-function encodeScope(rooms: string, actions: readonly Action[]): object {
+function encodeScope(rooms: string, actions: readonly TokenAction[]): object {
   // Nodes ignore unknown actions, which would hide a typo.
-  if (!Array.isArray(actions) || !actions.every((action) => ALL_ACTIONS.includes(action))) {
-    throw new TypeError(`scopes: expected a list of ${ALL_ACTIONS.join(", ")} for "${rooms}", got ${JSON.stringify(actions)}`);
+  if (!Array.isArray(actions) || !actions.every((action) => TOKEN_ACTIONS.includes(action))) {
+    throw new TypeError(`scopes: expected a list of ${TOKEN_ACTIONS.join(", ")} for "${rooms}", got ${JSON.stringify(actions)}`);
   }
   return { rooms, actions };
 }

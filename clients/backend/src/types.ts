@@ -2,6 +2,8 @@
 
 export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
 export type Action = "publish" | "subscribe" | "history" | "presence" | "create" | "delete" | "manage";
+/** `member` allows `publish`, `subscribe`, `history` and `presence`, but only in rooms where the user has a grant. */
+export type TokenAction = Action | "member";
 export type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 
 /** A room's description, of up to 4,096 bytes. By convention it has `title` and `picture`. */
@@ -21,14 +23,16 @@ export interface ErrorDetails {
 }
 
 export interface NewRoom {
-  /** Up to 100 users. Even an empty list makes the room a private channel. */
+  /** Up to 100 users. */
   members?: readonly (string | { user: string; actions?: readonly Action[] })[];
+  /** The user who invites the members. The call is `forbidden` if one of them has blocked that user. */
+  by?: string;
   meta?: Meta;
   /** Lets members see how far the others have read. */
   receipts?: boolean;
   /** Leaves an existing room unchanged, which makes the call safe to repeat. */
   ifMissing?: boolean;
-  /** The protocol's options, such as `retain_ms`. */
+  /** The protocol's options, such as `retain_ms`. With `access: "token"`, the room is open to every token whose rights cover it. */
   options?: Record<string, Json>;
 }
 
@@ -53,6 +57,8 @@ export interface GrantOptions {
   since?: "beginning" | "now";
   /** With `false`, a new member starts with nothing unread. */
   unread?: boolean;
+  /** The user who invites. A new grant is `forbidden` if its user has blocked them. */
+  by?: string;
 }
 
 export interface Grant {
@@ -130,6 +136,8 @@ export interface Recipient {
   mentions?: number;
   /** The offset of a notification that was cleared while this message was unread. Replace that push, but send no second mail. */
   replaces?: number;
+  /** The user's earlier sign-ins are revoked. Push only to devices that registered at or after this time. */
+  valid_from?: number;
 }
 
 export interface RoomUnread<Data = Json> {
@@ -186,10 +194,13 @@ export interface Policy {
   mayContact?: (user: string, other: string) => boolean | Promise<boolean>;
   /** Without it, reports are refused. */
   onReport?: (report: Report) => unknown;
+  /** Goes before the names of new rooms. With `acme.`, they are `acme.dm:…` and `acme.group:…`. */
+  prefix?: string;
 }
 
 /** Send it to the page as JSON, with the status 200. */
 export interface Answer {
   room?: string;
-  error?: { code: string; message: string };
+  /** `user` is the person whom the request may not reach. */
+  error?: { code: string; message: string; user?: string };
 }

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import names from "../../direct-names.json";
+import { startNodes } from "../../typescript/test/support/cluster.js";
 import { SECRET, startTokenNode } from "../../typescript/test/support/tokens.js";
 import { answerCheck, Backend, SigningKey, WebhookSecret } from "../src/index.js";
 
@@ -49,7 +50,7 @@ async function membersOf(room) {
   return users;
 }
 
-test("direct conversations have the same names as in Python", async () => {
+test("direct conversations keep the names that earlier releases gave them", async () => {
   const named = connect(names.backend);
   await named.create(names.secret_room, { meta: { secret: names.secret } });
   for (const [room, [one, other]] of Object.entries(names.rooms)) {
@@ -58,16 +59,12 @@ test("direct conversations have the same names as in Python", async () => {
   }
 });
 
-test("backends that start at once agree on the name, whichever key they have", async () => {
-  const keys = [key, key, SigningKey.fromFile(join(folder, "token-2.key"))];
-  const rooms = await Promise.all(keys.map((key) => connect("new", { key }).direct("ann", "bob")));
-  expect(new Set(rooms).size).toBe(1);
+test("a rotated key's file names its id, and the key changes no conversation's name", async () => {
+  const rotated = connect("site", { key: SigningKey.fromFile(join(folder, "token-2.key")) });
+  expect(await rotated.direct("ann", "bob")).toBe(await backend.direct("ann", "bob"));
 });
 
-test("a user with all rights can neither take a name first nor read the secret", async () => {
-  const eve = connect("eve");
-  expect(await eve.direct("ann", "cy")).not.toBe(await backend.direct("ann", "cy"));
-  await expect(eve.request("GET", "/v1/rooms/~site:direct")).rejects.toMatchObject({ code: "forbidden" });
+test("no person gets the backend's id", () => {
   expect(() => backend.token("site")).toThrow("the backend's own id");
 });
 
@@ -77,19 +74,21 @@ test("a member's token opens only their own conversations, and creates none", as
   expect(await signIn("dan").request("GET", `/v1/rooms/${room}/messages?last=1`)).toMatchObject({ items: [{ ...sent, data_b64: "/w==" }] });
   await expect(signIn("eve").publish(room, "hi")).rejects.toMatchObject({ code: "forbidden" });
   await expect(signIn("eve").create("dm:mine")).rejects.toMatchObject({ code: "forbidden" });
+  await backend.create("dm:open", { options: { access: "token" } });
+  await expect(signIn("eve").publish("dm:open", "hi")).rejects.toMatchObject({ code: "forbidden" });
 });
 
-test("opening a conversation readmits only that user, keeps their actions, and works after a deletion", async () => {
-  const room = await backend.direct("ann", "fay");
-  await backend.revoke(room, "fay");
-  await backend.grant(room, "ann", { actions: ["history"] });
-  await backend.direct("ann", "fay");
-  expect(await membersOf(room)).toEqual(["ann"]);
-  await expect(signIn("ann").publish(room, "hi")).rejects.toMatchObject({ code: "forbidden" });
-  await backend.direct("fay", "ann");
-  expect(await membersOf(room)).toEqual(["ann", "fay"]);
-  await backend.delete(room);
-  expect(await backend.direct("ann", "fay")).toBe(room);
+test("with tokens and without, a room is private unless told otherwise, and a publish creates none", async () => {
+  const open = await startNodes(1);
+  onTestFinished(open.stop);
+  for (const site of [backend, new Backend({ url: `http://127.0.0.1:${open.port}`, user: "site" })]) {
+    await expect(site.publish("class", "hi")).rejects.toMatchObject({ name: "RefusedError", code: "not_found" });
+    await site.create("class", { options: { retain_messages: 9 } });
+    await site.create("news", { options: { access: "token" } });
+    await site.publish("class", "hi");
+    expect(await site.request("GET", "/v1/rooms/class")).toMatchObject({ options: { access: "granted", retain_messages: 9 } });
+    expect(await site.request("GET", "/v1/rooms/news")).not.toMatchObject({ options: { access: "granted" } });
+  }
 });
 
 test("a real check is verified, and its reason reaches the sender", async () => {
@@ -103,6 +102,7 @@ test("a real check is verified, and its reason reaches the sender", async () => 
     run(process.env["ROOMKEEPER_BIN"], `${args} --url ${url} --ca node.crt --token ${key.sign("olga", {}, { role: "admin" })}`);
   operate(`service add strict --to http://127.0.0.1:${server.address().port}`);
   const secret = new WebhookSecret(String(operate("check add strict --rooms checked --service strict --timeout 60s")));
+  await backend.create("checked");
   await expect(backend.publish("checked", "hi")).rejects.toMatchObject({ code: "invalid", reason: "No, site" });
 });
 

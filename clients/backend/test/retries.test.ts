@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { Backend, SigningKey, UnavailableError, UnknownOutcomeError } from "../src/index.js";
+import { Backend, UnavailableError, UnknownOutcomeError } from "../src/index.js";
 
 const json =
   (body, status = 200) =>
@@ -27,7 +27,7 @@ async function start(answers, options = {}) {
     expect(answers).toEqual([]);
   });
   const url = ["a", "b"].map((node) => `http://127.0.0.1:${server.address().port}/${node}`);
-  return { backend: new Backend({ url, user: "site", ...options }), requests, server };
+  return { backend: new Backend({ url, user: "site", token: () => "token", ...options }), requests, server };
 }
 
 test.each([
@@ -62,7 +62,7 @@ test("`erase` changes nothing if the user's earlier erasure outlasts the deadlin
     vi.advanceTimersByTime(30_000);
     running(response);
   };
-  const { backend, server } = await start([FORMAT, running, late], { key: new SigningKey("x".repeat(32), { secret: true }) });
+  const { backend, server } = await start([running, late]);
   const erasing = backend.erase("ann", { adminUrl: `http://127.0.0.1:${server.address().port}` });
   await expect(erasing).rejects.toMatchObject({ name: "UnavailableError", message: expect.stringContaining("earlier erasure") });
 });

@@ -1,5 +1,6 @@
 /** Runs one job: finds the devices, checks and words the notification, and decides what follows each provider's answer. */
-import type { Backend } from "../backend.js";
+import type { Nodes } from "../nodes.js";
+import { readStanding } from "../users.js";
 import { type Devices, keyOf, type Registration } from "./devices.js";
 import type { Dispatcher, Result } from "./dispatcher.js";
 import type { Job } from "./job.js";
@@ -14,12 +15,11 @@ const RENDER_MS = 10_000;
 const FRESH_MS = 10_000;
 
 interface Settings<Data> {
-  backend: Backend;
+  nodes: Nodes;
   devices: Devices;
   dispatcher: Dispatcher;
   render: PushOptions<Data>["render"];
   badgePrefix: string;
-  delayMs: number | undefined;
   onError(error: Error): void;
 }
 
@@ -32,13 +32,17 @@ export class Delivery<Data> {
 
   /** The queue's handler. Neither step rejects, so a job that keeps failing holds up no other. */
   async prepare(job: Job): Promise<() => Promise<Task<Job>[]>> {
-    const { devices, dispatcher } = this.#settings;
+    const { nodes, devices, dispatcher } = this.#settings;
     try {
+      // Each attempt asks, because the user may have been revoked while the job waited.
+      const { blocked, locked_out: isLockedOut, valid_from: validFrom = 0 } = await readStanding(nodes, job.user);
+      if (isLockedOut) return async () => [];
       const registrations = await devices.owned(
         job.user,
+        validFrom,
         (device) => dispatcher.accepts(device, job) && (job.device === undefined || job.device === keyOf(device)),
       );
-      const dispatch = registrations.length > 0 && (await this.#planDispatch(job));
+      const dispatch = registrations.length > 0 && (await this.#planDispatch(job, blocked));
       if (!dispatch) return async () => [];
       return async () => (await Promise.all(registrations.map((each) => this.#deliver(job, each, dispatch)))).flat();
     } catch (error) {
@@ -46,24 +50,26 @@ export class Delivery<Data> {
     }
   }
 
-  async #planDispatch(job: Job): Promise<((registration: Registration) => Promise<Result>) | undefined> {
-    const { backend, dispatcher, badgePrefix } = this.#settings;
+  async #planDispatch(job: Job, blocked: readonly string[]): Promise<((registration: Registration) => Promise<Result>) | undefined> {
+    const { nodes, dispatcher, badgePrefix } = this.#settings;
     const { receipt } = job;
     if (receipt) return ({ device }) => dispatcher.confirm(device, job, receipt.ticket);
     // The badge comes first, because it can take seconds.
-    const badge = await readBadge(backend, job.user, badgePrefix);
+    const badge = await readBadge(nodes, job.user, badgePrefix);
     const freshUntil = Date.now() + FRESH_MS;
-    const payload = await this.#compose(job, badge);
+    const payload = await this.#compose(job, badge, blocked);
     if (!payload) return undefined;
     return async ({ device }) => (Date.now() > freshUntil ? { kind: "busy" } : dispatcher.send(device, job, payload));
   }
 
-  async #compose(job: Job, badge: number | undefined): Promise<Payload | undefined> {
-    const { backend, render, delayMs } = this.#settings;
+  async #compose(job: Job, badge: number | undefined, blocked: readonly string[]): Promise<Payload | undefined> {
+    const { nodes, render } = this.#settings;
     if (job.type === "cleared") return clearingPayload(job, badge);
-    const notification = await readNotification<Data>(backend, job, delayMs);
-    const text = notification && (await within(RENDER_MS, "render", render(notification)));
-    return notification && text ? alertPayload(job, badge, notification, text) : undefined;
+    const notification = await readNotification<Data>(nodes, job);
+    // The cluster has applied the blocks that existed when it sent the event.
+    if (!notification || blocked.includes(notification.message.from)) return undefined;
+    const text = await within(RENDER_MS, "render", render(notification));
+    return text ? alertPayload(job, badge, notification, text) : undefined;
   }
 
   async #deliver(all: Job, registration: Registration, dispatch: (registration: Registration) => Promise<Result>): Promise<Task<Job>[]> {

@@ -1,12 +1,14 @@
 /**
  * Who has which devices. A user's own room lists their devices, so erasure removes them. Users can write there, so an entry counts only
  * while it matches the device's newest claim. Claims are hashes in a room of the backend, with one thread for each device. The order
- * of that room decides between sign-ins that race.
+ * of that room decides between sign-ins that race, and a claim's time, which is the cluster's, whether a revocation has ended it.
  */
 import { createHash } from "node:crypto";
 import { v7 as uuid, v5 as uuidOfName } from "uuid";
 
 import type { Nodes } from "../nodes.js";
+import type { Item } from "../types.js";
+import { readStanding } from "../users.js";
 import { PrivateRoom } from "./room.js";
 import type { Device } from "./types.js";
 
@@ -29,6 +31,9 @@ const claimOf = (user: string, { provider, address, keys, os }: Device): string 
   createHash("sha256")
     .update(JSON.stringify([user, provider, address, keys?.p256dh, keys?.auth, os]))
     .digest("base64url");
+
+const isClaimed = (newest: Item<string> | undefined, claim: string, notBefore: number): boolean =>
+  newest?.data === claim && newest.time >= notBefore;
 
 function parseList(data: unknown): Registration[] {
   const entries: Partial<Registration>[] = Array.isArray(data) ? data.slice(-DEVICES_MAX) : [];
@@ -53,10 +58,13 @@ export class Devices {
     if (!list.hasValidName) throw new TypeError("user: a user with devices has an id of at most 119 bytes, where % and : count as three");
     const key = keyOf(device);
     const claim = claimOf(user, device);
-    // The claim comes first, because `owned` removes entries that lack one.
-    const newest = (await this.#claims.readLast(key))?.items[0];
-    if (newest?.data !== claim || newest.time < Date.now() - CLAIM_RENEW_MS) await this.#claims.append([{ data: claim, ref: key }]);
+    // This fails for a locked-out user, who must leave no claim.
     await list.open();
+    const [{ valid_from: validFrom = 0 }, claims] = await Promise.all([readStanding(this.#nodes, user), this.#claims.readLast(key)]);
+    // The claim precedes the entry, because `owned` removes entries that lack one.
+    if (!isClaimed(claims?.items[0], claim, Math.max(validFrom, Date.now() - CLAIM_RENEW_MS))) {
+      await this.#claims.append([{ data: claim, ref: key }]);
+    }
     await list.update((data) => {
       const others = parseList(data).filter((entry) => keyOf(entry.device) !== key);
       return [...others, { id: uuid(), device }].slice(-DEVICES_MAX);
@@ -72,13 +80,13 @@ export class Devices {
     });
   }
 
-  /** Returns those of the user's devices that are wanted, and forgets any of them that the user does not own. */
-  async owned(user: string, isWanted: (device: Device) => boolean): Promise<Registration[]> {
+  /** Returns those of the user's devices that are wanted, and forgets any of them that the user has not claimed since `validFrom`. */
+  async owned(user: string, validFrom: number, isWanted: (device: Device) => boolean): Promise<Registration[]> {
     const list = this.#listOf(user);
     if (!list.hasValidName) return [];
     const wanted = parseList((await list.readLast())?.items[0]?.data).filter(({ device }) => isWanted(device));
     const claims = await Promise.all(wanted.map(({ device }) => this.#claims.readLast(keyOf(device))));
-    const lost = wanted.filter(({ device }, index) => claims[index]?.items[0]?.data !== claimOf(user, device));
+    const lost = wanted.filter(({ device }, index) => !isClaimed(claims[index]?.items[0], claimOf(user, device), validFrom));
     if (lost.length > 0) await this.remove(user, ({ id }) => lost.some((entry) => entry.id === id));
     return wanted.filter((entry) => !lost.includes(entry));
   }

@@ -1,7 +1,7 @@
 /** What the queue stores: neither text nor addresses, so that redaction and erasure need not reach it. */
-import { hasContent } from "../content.js";
 import { notificationsOf } from "../hooks.js";
 import type { Recipient, WebhookEvent } from "../types.js";
+import { hasContent } from "./content.js";
 
 interface Common {
   user: string;

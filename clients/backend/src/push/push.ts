@@ -1,5 +1,5 @@
 import { internalsOf } from "../backend.js";
-import { checkDelay, checkUser } from "../input.js";
+import { checkUser, isUser } from "../input.js";
 import type { Json, WebhookEvent } from "../types.js";
 import { Delivery } from "./delivery.js";
 import { Devices, keyOf } from "./devices.js";
@@ -28,7 +28,6 @@ export class Push<Data = Json> {
   static async start<Data = Json>(options: PushOptions<Data>): Promise<Push<Data>> {
     const { backend, render, webPush, expo, fcm, apns } = options;
     if (typeof render !== "function") throw new TypeError("render: expected a function that returns { title, body }");
-    if (options.delayMs !== undefined) checkDelay(options.delayMs);
     const { nodes, user } = internalsOf(backend);
     const keys = new VapidKeys(nodes, user);
     const providers = new Map<Device["provider"], Provider>();
@@ -41,14 +40,14 @@ export class Push<Data = Json> {
   }
 
   private constructor(options: PushOptions<Data>, keys: VapidKeys, dispatcher: Dispatcher) {
-    const { backend, render, badgePrefix = "", delayMs, onError = console.error } = options;
+    const { backend, render, badgePrefix = "", onError = console.error } = options;
     const { nodes, user } = internalsOf(backend);
     const report = (cause: unknown): void => onError(new Error(`the queue of pushes has a problem: ${cause}`, { cause }));
     this.#keys = keys;
     this.#dispatcher = dispatcher;
     this.#devices = new Devices(nodes, user);
     this.#queue = new Queue(nodes, user, report);
-    const delivery = new Delivery({ backend, devices: this.#devices, dispatcher, render, badgePrefix, delayMs, onError });
+    const delivery = new Delivery({ nodes, devices: this.#devices, dispatcher, render, badgePrefix, onError });
     this.#closed = this.#run(new Lease(nodes, user), delivery, report);
   }
 
@@ -72,7 +71,7 @@ export class Push<Data = Json> {
 
   /** Resolves when the event's pushes are durable. Only then answer the webhook. Events of other types are skipped. */
   async enqueue(event: WebhookEvent<unknown>): Promise<void> {
-    const jobs = jobsOf(event).filter((job) => this.#dispatcher.serves(job));
+    const jobs = jobsOf(event).filter((job) => isUser(job.user) && this.#dispatcher.serves(job));
     await this.#queue.add(jobs.map((job) => ({ job })));
   }
 

@@ -1,9 +1,8 @@
 /** Reads the present state of a notification. It reads as the recipient, so the node applies their grant. */
-import { type Backend, internalsOf } from "../backend.js";
-import { withoutContent } from "../content.js";
 import { isRefusal } from "../errors.js";
-import { type Nodes, pathOfRoom } from "../nodes.js";
-import type { Action, Message, Meta, Notification, RoomUnread } from "../types.js";
+import { type Nodes, pathOfRoom, readerOf } from "../nodes.js";
+import type { Action, Message, Meta, Notification } from "../types.js";
+import { withoutContent } from "./content.js";
 import type { UnreadJob } from "./job.js";
 import { isRoomGone, type Page } from "./room.js";
 
@@ -25,23 +24,11 @@ interface Summary<Data> {
   notify?: { level?: string; muted_until?: number };
 }
 
-/** Returns nothing if the user has read the message, can no longer see it, has silenced the room or has blocked the sender. */
-export async function readNotification<Data>(
-  backend: Backend,
-  job: UnreadJob,
-  delayMs: number | undefined,
-): Promise<Notification<Data> | undefined> {
-  const data = await readUnread<Data>(internalsOf(backend).nodes, job);
-  if (!data) return undefined;
-  const [notification] = await backend.notificationsOf({ type: "room.unread", timestamp: new Date().toISOString(), data }, { delayMs });
-  return notification;
-}
-
-/** Returns the event that the webhook would send now. */
-async function readUnread<Data>(nodes: Nodes, job: UnreadJob): Promise<RoomUnread<Data> | undefined> {
+/** Returns nothing if the user has read the message, can no longer see it, or has silenced the room. */
+export async function readNotification<Data>(nodes: Nodes, job: UnreadJob): Promise<Notification<Data> | undefined> {
   const { user, room, life, tag, offset, reason, replaces, hasContent } = job;
   const get = <Reply>(path: string, { asBackend = false } = {}): Promise<Reply> =>
-    nodes.call({ method: "GET", path: pathOfRoom(room) + path, ...(!asBackend && { as: { user, room } }) });
+    nodes.call({ method: "GET", path: pathOfRoom(room) + path, ...(!asBackend && { as: readerOf(user, room) }) });
 
   async function readMessage({ last, actions }: Summary<Data>): Promise<Message<Data> | undefined> {
     if (last?.offset === offset && !last.stream) return last;
@@ -64,14 +51,18 @@ async function readUnread<Data>(nodes: Nodes, job: UnreadJob): Promise<RoomUnrea
     if (summary.life !== life || offset < summary.first || isSilenced) return undefined;
     const message = await readMessage(summary);
     if (!message || !(await isUnread(message, summary))) return undefined;
-    const unread = summary.unread + (summary.thread_unread ?? 0);
     return {
+      user,
       room,
       life,
       tag,
+      reason,
+      offset,
+      unread: summary.unread + (summary.thread_unread ?? 0),
+      mentions,
+      ...(replaces !== undefined && { replaces }),
       ...(hasContent && meta && { meta }),
-      messages: [hasContent ? message : withoutContent(message)],
-      users: [{ user, reason, offset, unread, mentions, ...(replaces !== undefined && { replaces }) }],
+      message: hasContent ? message : withoutContent(message),
     };
   } catch (error) {
     if (isRoomGone(error) || isRefusal(error, "forbidden") || isRefusal(error, "trimmed")) return undefined;
@@ -80,13 +71,13 @@ async function readUnread<Data>(nodes: Nodes, job: UnreadJob): Promise<RoomUnrea
 }
 
 /** Returns nothing if the count is incomplete, so that the device keeps its badge. */
-export async function readBadge(backend: Backend, user: string, prefix: string): Promise<number | undefined> {
-  const { users, incomplete } = await internalsOf(backend).nodes.call<{ users: Record<string, { messages: number }>; incomplete?: true }>({
+export async function readBadge(nodes: Nodes, user: string, prefix: string): Promise<number | undefined> {
+  const { users, incomplete } = await nodes.call<{ users: Record<string, { messages: number }>; incomplete?: true }>({
     method: "POST",
     path: "/v1/unread",
     body: { prefix },
     isIdempotent: true,
-    as: { user, room: "*" },
+    as: readerOf(user, "*"),
   });
   return incomplete ? undefined : users[user]?.messages;
 }

@@ -2,11 +2,20 @@
 import { v7 as uuid } from "uuid";
 
 import { isRefusal, RefusedError } from "../errors.js";
-import { type Command, type Nodes, ownRoom, pathOfRoom } from "../nodes.js";
-import type { Created, Item, Json, Meta, Method } from "../types.js";
+import { type Nodes, ownRoom, pathOfRoom } from "../nodes.js";
+import type { Created, Item, Meta, Method } from "../types.js";
 
 /** Each conflict means that another writer has succeeded. */
 const CONFLICTS_MAX = 30;
+const LIMITS = ["retain_ms", "retain_messages", "retain_bytes", "max_members"] as const;
+
+/** A limit that is left out does not apply, whatever the cluster's defaults are. */
+type Limits = Partial<Record<(typeof LIMITS)[number], number>>;
+
+interface Description {
+  options?: Limits;
+  meta?: Meta;
+}
 
 export interface Page<Data> {
   items: Item<Data>[];
@@ -21,10 +30,10 @@ export class PrivateRoom<Data> {
   readonly #nodes: Nodes;
   readonly #user: string;
   readonly #name: string;
-  readonly #description: { options?: Record<string, Json>; meta?: Meta };
+  readonly #description: Description;
   #life: string | undefined;
 
-  constructor(nodes: Nodes, user: string, suffix: string, description: { options?: Record<string, Json>; meta?: Meta }) {
+  constructor(nodes: Nodes, user: string, suffix: string, description: Description) {
     this.#nodes = nodes;
     this.#user = user;
     this.#name = ownRoom(user, suffix);
@@ -37,15 +46,24 @@ export class PrivateRoom<Data> {
 
   /** The request must be idempotent. `path` follows the room's own. */
   request<Reply>(method: Method, path: string, body?: object): Promise<Reply> {
-    const command: Command = { method, path: pathOfRoom(this.#name) + path, body, isIdempotent: true, as: { user: this.#user } };
-    return this.#nodes.call(command);
+    const as = { user: this.#user, scopes: {} };
+    return this.#nodes.call({ method, path: pathOfRoom(this.#name) + path, body, isIdempotent: true, as });
   }
 
-  /** Creates the room if it is missing, and returns its life. */
+  /** Creates the room if it is missing, sets all its limits, and returns its life. */
   async open(): Promise<string> {
     const { life } = await this.request<Created>("PUT", "", { ...this.#description, if_missing: true });
+    await this.#replaceInheritedLimits();
     this.#life = life;
     return life;
+  }
+
+  /** Creating a room can add a limit, but not leave out one of the cluster's defaults. */
+  async #replaceInheritedLimits(): Promise<void> {
+    const wanted = this.#description.options ?? {};
+    const { options } = await this.request<{ options: Limits }>("GET", "");
+    if (LIMITS.every((name) => options[name] === wanted[name])) return;
+    await this.request("PATCH", "", { options: Object.fromEntries(LIMITS.map((name) => [name, wanted[name] ?? null])) });
   }
 
   /** Resolves when the messages are durable. */

@@ -12,8 +12,6 @@ export interface PushOptions<Data = Json> {
   apns?: ApnsOptions | undefined;
   /** Badges count only the rooms whose names begin with it. */
   badgePrefix?: string;
-  /** The webhook's `--delay`, if that is not ten seconds. Blocks need it. */
-  delayMs?: number | undefined;
   /** Gets each failure, also if a retry follows. The default is `console.error`. */
   onError?(error: Error): void;
 }

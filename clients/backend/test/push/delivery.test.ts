@@ -1,13 +1,11 @@
 /** Devices and the queue, on a real node, with Web Push to a mock. */
-import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { promisify } from "node:util";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { InvalidDeviceError, type PushOptions } from "../../src/push/index.js";
 import { findService, KNOWN_SERVICES } from "../../src/push/providers/web-push.js";
 import { startPushService } from "./push-service.js";
-import { addressesOf, key, node, signIn, startSite, tagOf, useNode } from "./site.js";
+import { addressesOf, operate, signIn, startSite, tagOf, useNode } from "./site.js";
 
 useNode();
 
@@ -133,16 +131,35 @@ test("after an outage and a restart, only what is still unread and visible is se
   expect(shown()).toEqual(["no-history: Soup?", "waits-thread: Reply", "waits: Soup?"]);
 });
 
-test("the search for a friend's message in a blocked sender's burst follows the webhook's delay", async () => {
-  const delayMs = 3_600_000;
-  const { backend, push, room, say, drained, shown } = await start(["kim", "lea"], { delayMs });
-  const notificationsOf = vi.spyOn(backend, "notificationsOf");
-  await backend.block("kim", "ann");
-  await signIn("lea").publish(room, "Lunch?");
-  await push.enqueue(await say(room, "Watches", ["kim"]));
+test("a revocation ends earlier devices, also for waiting pushes, until they register again, and harms no other user", async () => {
+  const users = ["locked", "lost", "back", "bystander"];
+  const { push, service, room, say, startProcess, drained, shown, errors } = await start(users);
+  await push.close();
+  await push.enqueue(await say(room, "Waiting", users));
+  await operate("token", "revoke", "--user", "locked");
+  for (const user of ["lost", "back"]) await operate("token", "revoke", "--user", user, "--issued-before", "now");
+  await push.register("back", service.deviceOf("back"));
+  await push.register("lost", service.deviceOf("new-phone"));
+  await expect(push.register("locked", service.deviceOf("locked"))).rejects.toMatchObject({ code: "unauthorized" });
+  await startProcess();
   await drained();
-  expect(shown()).toEqual(["kim: Lunch?"]);
-  expect(notificationsOf).toHaveBeenCalledWith(expect.anything(), { delayMs });
+  expect(shown()).toEqual(["back: Waiting", "bystander: Waiting", "new-phone: Waiting"]);
+  expect(errors).toEqual([]);
+});
+
+test("the rooms of pushes lose limits that they have inherited", async () => {
+  const { name, backend, push, service } = await start([]);
+  const inherited = { retain_ms: 60_000, retain_messages: 2, retain_bytes: 9000, max_members: 1 };
+  const rooms = [
+    { owner: backend, room: `~${name}:push-claims`, limits: { retain_ms: 400 * 86_400_000 } },
+    { owner: signIn("kim"), room: "~kim:devices", limits: { retain_messages: 1 } },
+  ];
+  for (const { owner, room } of rooms) await owner.create(room, { options: inherited });
+  await push.register("kim", service.deviceOf("kim"));
+  for (const { owner, room, limits } of rooms) {
+    const { options } = await owner.request<{ options: object }>("GET", `/v1/rooms/${room}`);
+    expect(Object.fromEntries(Object.entries(options).filter(([option]) => option in inherited))).toEqual(limits);
+  }
 });
 
 test("a retry waits for Retry-After, and does not replace a newer notification", async () => {
@@ -219,10 +236,7 @@ test("the backend's rooms hold no address and no text, and an erased user's devi
   await push.enqueue(await say(room, "Elm Street", ["hal"]));
   await expect.poll(() => service.received).not.toEqual([]);
   await push.close();
-  const admin = key.sign("olga", {}, { role: "admin" });
-  await promisify(execFile)(process.env["ROOMKEEPER_BIN"]!, ["user", "erase", "hal", "--yes", "--url", node.url, "--token", admin], {
-    env: {},
-  });
+  await operate("user", "erase", "hal", "--yes");
   service.answer = () => 201;
   await startProcess();
   await drained();

@@ -1,5 +1,7 @@
 /** A backend with pushes on a real node. Tests write the webhook's events themselves, so that none waits for its delay. */
+import { execFile } from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
+import { promisify } from "node:util";
 import { beforeAll, expect, onTestFinished } from "vitest";
 
 import { SECRET, startTokenNode } from "../../../typescript/test/support/tokens.js";
@@ -17,6 +19,12 @@ export function useNode(): void {
     node.url = url;
     return stop;
   });
+}
+
+/** Runs a command as an administrator. */
+export async function operate(...args: string[]): Promise<void> {
+  const token = key.sign("olga", {}, { role: "admin" });
+  await promisify(execFile)(process.env["ROOMKEEPER_BIN"]!, [...args, "--url", node.url, "--token", token], { env: {} });
 }
 
 export const signIn = (user: string): Backend => new Backend({ url: node.url, user, key });

@@ -1,5 +1,5 @@
 /** A webhook can leave the content of its messages out. A message that is read later, for the same event, must then lack it too. */
-import type { Message } from "./types.js";
+import type { Message } from "../types.js";
 
 export function hasContent({ data, data_b64, files, parts }: Message<unknown>): boolean {
   return [data, data_b64, files, parts].some((content) => content !== undefined);
