@@ -59,8 +59,8 @@ def list_people(_: User) -> dict[str, dict[str, str]]:
 @app.post("/session")
 def start_session(user: User) -> dict[str, object]:
     # The token opens only the rooms in which the user has a grant.
-    token = key.sign(user, {"dm:*": ["publish", "subscribe", "history", "presence"]})
-    return {"token": token, "nodes": NODES, "is_moderator": ACCOUNTS[user].is_moderator}
+    token = key.sign(user, {"dm:*": ["member"]})
+    return {"user": user, "token": token, "nodes": NODES, "is_moderator": ACCOUNTS[user].is_moderator}
 
 
 @app.put("/listings/{id}/conversation")
@@ -70,8 +70,12 @@ async def open_conversation(id: str, buyer: User) -> dict[str, str]:
         raise HTTPException(404, "There is no such listing.")
     if listing.seller == buyer:
         raise HTTPException(409, "This is your own listing.")
-    if moderation.is_blocked(buyer, listing.seller):
-        raise HTTPException(403, moderation.BLOCKED)
     room = name_room(id, buyer)
-    await rooms.create(room, members=[buyer, listing.seller], meta={"title": listing.title}, receipts=True, if_missing=True)
+    try:
+        await rooms.create(room, members=[buyer, listing.seller], by=buyer, meta={"title": listing.title}, receipts=True, if_missing=True)
+    except RefusedError as error:
+        # The seller has blocked the buyer.
+        if error.code == "forbidden":
+            raise HTTPException(403, "You cannot write to this person.") from error
+        raise
     return {"room": room}

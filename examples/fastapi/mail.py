@@ -33,7 +33,8 @@ async def receive_event(request: Request) -> None:
 def compose(unread: RoomUnread, recipient: Recipient) -> MIMEText:
     message = next(each for each in unread["messages"] if each["offset"] == recipient["offset"])
     text = read_text(message.get("data")) or "Sign in to read the message."
-    mail = MIMEText(f"{message['from']} wrote:\n\n{text}\n\nUnread messages: {recipient['unread']}\n", "plain", "utf-8")
+    sender = ACCOUNTS[message["from"]].name if message["from"] in ACCOUNTS else "The market"
+    mail = MIMEText(f"{sender} wrote:\n\n{text}\n\nUnread messages: {recipient['unread']}\n", "plain", "utf-8")
     title = unread.get("meta", {}).get("title", "your conversation")
     # A seller wrote the title. On one line and encoded, it can neither add headers nor be read as an encoded word.
     mail["Subject"] = Header(" ".join(f"New message about {title}".split()), "utf-8", header_name="Subject").encode()

@@ -13,6 +13,7 @@ from roomkeeper import AsyncClient, SigningKey
 @dataclass(frozen=True)
 class Account:
     name: str
+    login: str
     password: str
     email: str
     is_moderator: bool = False
@@ -24,13 +25,13 @@ class Listing:
     title: str
 
 
-# These ids become parts of room names, so they have only letters and digits.
+# The cluster and other members see these ids, so they reveal nothing. As parts of room names, they have only letters and digits.
 ACCOUNTS = {
-    "ann": Account("Ann", "ann-secret", "ann@example.com"),
-    "bob": Account("Bob", "bob-secret", "bob@example.com"),
-    "mia": Account("Mia", "mia-secret", "mia@example.com", is_moderator=True),
+    "u7f3a": Account("Ann", "ann", "ann-secret", "ann@example.com"),
+    "u92c1": Account("Bob", "bob", "bob-secret", "bob@example.com"),
+    "ud4e8": Account("Mia", "mia", "mia-secret", "mia@example.com", is_moderator=True),
 }
-LISTINGS = {"bike": Listing("bob", "Red bicycle"), "desk": Listing("ann", "Oak desk")}
+LISTINGS = {"bike": Listing("u92c1", "Red bicycle"), "desk": Listing("u7f3a", "Oak desk")}
 
 NODES = os.environ.get("ROOMKEEPER_URL", "http://127.0.0.1:7700").split(",")
 key = SigningKey.from_file(os.environ.get("TOKEN_KEY", "token.key"))
@@ -38,16 +39,12 @@ rooms = AsyncClient(
     NODES,
     token=lambda: key.sign("market", {"dm:*": ["create", "manage", "history"]}),
     ca=os.environ.get("ROOMKEEPER_CA"),
+    sign=key.sign,
 )
 
 
 def name_room(listing: str, buyer: str) -> str:
     return f"dm:{listing}:{LISTINGS[listing].seller}:{buyer}"
-
-
-def parse_parties(room: str) -> list[str]:
-    """Returns the seller and the buyer. Only this backend can create rooms, so their names are trustworthy."""
-    return room.split(":")[2:]
 
 
 def read_text(data: object) -> str | None:
@@ -61,10 +58,10 @@ def read_text(data: object) -> str | None:
 
 
 def authenticate(login: Annotated[HTTPBasicCredentials, Depends(HTTPBasic())]) -> str:
-    account = ACCOUNTS.get(login.username)
-    if account is None or not secrets.compare_digest(login.password.encode(), account.password.encode()):
-        raise HTTPException(401, "The name or the password is wrong.")
-    return login.username
+    for id, account in ACCOUNTS.items():
+        if account.login == login.username and secrets.compare_digest(login.password.encode(), account.password.encode()):
+            return id
+    raise HTTPException(401, "The name or the password is wrong.")
 
 
 User = Annotated[str, Depends(authenticate)]

@@ -9,11 +9,10 @@ from uuid import UUID
 
 from fastapi import APIRouter, Body, Depends, HTTPException, Request
 from fastapi.responses import JSONResponse
-from market import ACCOUNTS, User, parse_parties, read_text, require_moderator, rooms
+from market import ACCOUNTS, User, read_text, require_moderator, rooms
 from roomkeeper import WebhookSecret, answer_check
 from roomkeeper.types import CheckedMessage, Item
 
-BLOCKED = "You cannot write to this person."
 NOT_FOUND = "There is no such message."
 OUTSIDE_PAYMENT = re.compile(r"wire transfer|gift card", re.IGNORECASE)
 
@@ -23,7 +22,6 @@ router = APIRouter()
 database = sqlite3.connect(os.environ.get("DATABASE", "market.db"), isolation_level=None)
 database.row_factory = sqlite3.Row
 database.executescript("""
-    CREATE TABLE IF NOT EXISTS blocks (blocker TEXT, blocked TEXT, PRIMARY KEY (blocker, blocked));
     CREATE TABLE IF NOT EXISTS reports (
         id INTEGER PRIMARY KEY, reporter TEXT, reason TEXT, room TEXT, message TEXT, author TEXT, evidence TEXT,
         UNIQUE (reporter, room, message, evidence)
@@ -34,8 +32,7 @@ database.executescript("""
 @router.post("/hooks/check")
 async def check_messages(request: Request) -> JSONResponse:
     check = secret.verify_check(await request.body(), request.headers)
-    has_block = any(is_blocked(check["from"], party) for party in parse_parties(check["room"]))
-    return JSONResponse(answer_check(check, [BLOCKED if has_block else find_objection(each) for each in check["messages"]]))
+    return JSONResponse(answer_check(check, [find_objection(each) for each in check["messages"]]))
 
 
 def find_objection(message: CheckedMessage) -> str | None:
@@ -60,27 +57,25 @@ def name_files(message: CheckedMessage | Item) -> list[str]:
     return [file["name"] for file in message.get("files", [])]
 
 
-def is_blocked(one: str, other: str) -> bool:
-    """A block works in both directions, so that nobody can write to a person who cannot answer."""
-    query = "SELECT 1 FROM blocks WHERE blocker = ? AND blocked = ? OR blocker = ? AND blocked = ?"
-    return database.execute(query, (one, other, other, one)).fetchone() is not None
-
-
 @router.get("/blocks")
 async def list_blocks(user: User) -> list[str]:
-    return [row["blocked"] for row in database.execute("SELECT blocked FROM blocks WHERE blocker = ?", (user,))]
+    return await rooms.blocked(user)
 
 
 @router.put("/blocks/{other}", status_code=204)
 async def block(other: str, user: User) -> None:
-    if other not in ACCOUNTS or other == user:
-        raise HTTPException(404, "There is no such other user.")
-    database.execute("INSERT OR IGNORE INTO blocks VALUES (?, ?)", (user, other))
+    await rooms.block(user, require_other(user, other))
 
 
 @router.delete("/blocks/{other}", status_code=204)
 async def unblock(other: str, user: User) -> None:
-    database.execute("DELETE FROM blocks WHERE blocker = ? AND blocked = ?", (user, other))
+    await rooms.unblock(user, require_other(user, other))
+
+
+def require_other(user: str, other: str) -> str:
+    if other not in ACCOUNTS or other == user:
+        raise HTTPException(404, "There is no such other user.")
+    return other
 
 
 @router.post("/reports", status_code=204)

@@ -159,6 +159,6 @@ def test_follower_outlives_its_token(node: Node, admin: Client) -> None:
         admin.publish("expiring", "after the expiry")
         yield node.admin_token()
 
-    admin.create("expiring")
+    admin.create("expiring", {"access": "token"})
     with Client(node.url, token=Mock(side_effect=tokens()), ca=node.ca) as client, client.follow("expiring", start=1) as items:
         assert next(items)["data"] == "after the expiry"

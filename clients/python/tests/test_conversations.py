@@ -17,7 +17,7 @@ def bob(node: Node) -> Iterator[Client]:
         yield client
 
 
-def test_direct_conversations_have_the_same_names_as_in_node_js(node: Node) -> None:
+def test_direct_conversations_keep_the_names_that_earlier_releases_gave_them(node: Node) -> None:
     names = json.loads((REPOSITORY / "clients/direct-names.json").read_bytes())
     with Client(node.url, token=node.key.sign(names["backend"], {"dm:*": ["create", "manage"]}), ca=node.ca) as backend:
         backend.create(names["secret_room"], meta={"secret": names["secret"]})
@@ -26,17 +26,20 @@ def test_direct_conversations_have_the_same_names_as_in_node_js(node: Node) -> N
             assert {grant["user"] for grant in backend.grants(room)["grants"]} == {one, other}
 
 
-def test_direct_conversation_readmits_only_the_user_who_opens_it(admin: Client, bob: Client) -> None:
+def test_direct_conversation_takes_a_prefix_and_a_description(admin: Client, bob: Client) -> None:
     room = admin.direct("bob", "cy", prefix="talk:", meta={"title": "Tea"})
     assert bob.summary(room)["meta"] == {"direct": True, "opener": "bob", "title": "Tea"}
-    bob.revoke(room)
-    admin.direct("cy", "bob", prefix="talk:")
-    assert [grant["user"] for grant in admin.grants(room)["grants"]] == ["cy"]
-    admin.direct("bob", "cy", prefix="talk:")
-    assert bob.summary(room)["members"] == ["bob", "cy"]
     admin.delete(room)
     with pytest.raises(ValueError, match="^user:"):
         admin.direct("bob", "cy\ndan")
+
+
+def test_room_is_private_unless_told_otherwise(admin: Client, bob: Client) -> None:
+    admin.create("talk:private")
+    admin.create("talk:open", {"access": "token"})
+    bob.publish("talk:open", "Hello")
+    with pytest.raises(RefusedError, match="^forbidden"):
+        bob.publish("talk:private", "Hello")
 
 
 def test_room_describes_itself(admin: Client, bob: Client) -> None:

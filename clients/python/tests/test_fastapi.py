@@ -17,7 +17,8 @@ from launcher import REPOSITORY, running
 from roomkeeper import Client, RefusedError
 
 ANN, BOB, MIA = ((user, f"{user}-secret") for user in ("ann", "bob", "mia"))
-ROOM = "dm:bike:bob:ann"
+ANN_ID, BOB_ID = "u7f3a", "u92c1"
+ROOM = f"dm:bike:{BOB_ID}:{ANN_ID}"
 
 
 @pytest.fixture
@@ -70,7 +71,7 @@ def test_marketplace(node: Node, admin: Client, market: httpx.Client, mail: Fake
         buyer_opens_one_conversation(market, ann, bob, mia)
         seller_gets_mail_and_buyer_sees_him_read(admin, mail, ann, bob)
         check_refuses_messages_and_edits(ann)
-        block_stops_both_parties(market, ann, bob)
+        block_stops_the_blocked_user(market, bob)
         report_outlives_its_message_and_leads_to_a_mute(market, ann, bob)
 
 
@@ -87,7 +88,7 @@ def buyer_opens_one_conversation(market: httpx.Client, ann: Client, bob: Client,
         assert market.put("/listings/bike/conversation", auth=ANN).json() == {"room": ROOM}
     assert market.put("/listings/bike/conversation", auth=BOB).status_code == 409
     line = bob.summary(ROOM)
-    assert (line["meta"], line["members"]) == ({"title": "Red bicycle"}, ["ann", "bob"])
+    assert (line["meta"], line["members"]) == ({"title": "Red bicycle"}, [ANN_ID, BOB_ID])
     assert refusal(mia, "Hello").code == "forbidden"
     with pytest.raises(RefusedError, match="forbidden"):
         ann.create("dm:desk:bob:mia")
@@ -101,9 +102,9 @@ def seller_gets_mail_and_buyer_sees_him_read(admin: Client, mail: FakeMail, ann:
     assert letter["Subject"] == "New message about Vélo Bcc: eve@example.com =?utf-8?q?=0AX:_y?="
     assert letter.get_content_type() == "text/plain"
     assert "Is it <b>still</b> for sale?" in letter.get_content()
-    assert ann.summary(ROOM, seen=True).get("seen", {}).get("bob", 0) < offset
+    assert ann.summary(ROOM, seen=True).get("seen", {}).get(BOB_ID, 0) < offset
     bob.mark_read(ROOM, offset)
-    assert ann.summary(ROOM, seen=True)["seen"]["bob"] == offset
+    assert ann.summary(ROOM, seen=True)["seen"][BOB_ID] == offset
 
 
 def check_refuses_messages_and_edits(ann: Client) -> None:
@@ -117,15 +118,15 @@ def check_refuses_messages_and_edits(ann: Client) -> None:
     assert ann.page(ROOM, last=1)["items"][0]["data"] == "Can I pay?"
 
 
-def block_stops_both_parties(market: httpx.Client, ann: Client, bob: Client) -> None:
-    market.put("/blocks/ann", auth=BOB).raise_for_status()
-    assert [market.get("/blocks", auth=login).json() for login in (ANN, BOB)] == [[], ["ann"]]
+def block_stops_the_blocked_user(market: httpx.Client, bob: Client) -> None:
+    market.put(f"/blocks/{BOB_ID}", auth=ANN).raise_for_status()
+    assert [market.get("/blocks", auth=login).json() for login in (ANN, BOB)] == [[BOB_ID], []]
     # Only the blocker can lift it.
-    market.delete("/blocks/bob", auth=ANN).raise_for_status()
-    assert refusal(ann, "Hello?").reason == refusal(bob, "Bye").reason == "You cannot write to this person."
+    market.delete(f"/blocks/{ANN_ID}", auth=BOB).raise_for_status()
+    assert refusal(bob, "Hello?").code == "forbidden"
     assert market.put("/listings/desk/conversation", auth=BOB).status_code == 403
-    market.delete("/blocks/ann", auth=BOB).raise_for_status()
-    ann.publish(ROOM, "Hello again")
+    market.delete(f"/blocks/{BOB_ID}", auth=ANN).raise_for_status()
+    bob.publish(ROOM, "Hello again")
 
 
 def report_outlives_its_message_and_leads_to_a_mute(market: httpx.Client, ann: Client, bob: Client) -> None:
@@ -144,7 +145,7 @@ def report_outlives_its_message_and_leads_to_a_mute(market: httpx.Client, ann: C
 
     ann.redact(ROOM, id)
     (report,) = market.get("/reports", auth=MIA).json()
-    assert (report["author"], report["evidence"], report["reporter"]) == ("ann", "You crook", "bob")
+    assert (report["author"], report["evidence"], report["reporter"]) == (ANN_ID, "You crook", BOB_ID)
     assert market.post("/reports", json=complaint, auth=BOB).status_code == 404
     market.put(mute, json={"minutes": 0}, auth=MIA).raise_for_status()
     ann.publish(ROOM, "Sorry")

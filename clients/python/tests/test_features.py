@@ -51,8 +51,13 @@ def test_format_is_asked_only_when_needed_and_until_it_is_new_enough(fake: FakeN
 
 def test_create_if_missing_is_repeated(fake: FakeNodes, client: Client) -> None:
     fake.answers = [FORMAT_5, CUT, ok(existed=True)]
-    assert client.create("room", members=["bob"], if_missing=True)["existed"]
-    assert json.loads(fake.received[2].body) == {"members": [{"user": "bob"}], "if_missing": True}
+    assert client.create("room", members=["bob"], by="ann", if_missing=True)["existed"]
+    assert json.loads(fake.received[2].body) == {
+        "options": {"access": "granted"},
+        "by": "ann",
+        "members": [{"user": "bob"}],
+        "if_missing": True,
+    }
 
 
 @pytest.mark.parametrize(

@@ -4,12 +4,12 @@ from collections.abc import Callable, Coroutine, Sequence
 from functools import update_wrapper
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
-from ._blocks import Sign
 from ._client import AsyncClient
 from ._download import AsyncDownload
 from ._follower import AsyncFollower
 from ._io import BlockingIo, run_blocking
 from ._nodes import Authority
+from ._people import Sign
 from ._search import AsyncSearch
 from .types import Hit, Item
 

@@ -10,7 +10,6 @@ from uuid import UUID
 import httpx
 
 from . import types
-from ._blocks import Sign
 from ._conversations import ConversationCommands
 from ._errors import UnavailableError
 from ._file import CheckedFile, NewFile, check_files
@@ -19,8 +18,8 @@ from ._follower import AsyncFollower, Start
 from ._io import AsyncIo, Io, Response
 from ._message import Message, choose_id, encode_data, encode_message
 from ._nodes import Authority, Nodes, Token
-from ._people import People
-from ._requests import MayContact, OnReport, UserRequest
+from ._people import People, Sign
+from ._requests import MayContact, OnReport, Policy, UserRequest
 from ._upload import Uploads
 from ._wire import Request, encode_fields, encode_json, encode_list, encode_time, read_body
 
@@ -52,10 +51,10 @@ class AsyncClient(ConversationCommands, FileCommands):
             user: The user's name in a cluster without tokens.
             ca: The file `ca.crt`, if the cluster has its own authority.
             timeout: The seconds for all attempts of one call.
-            sign: `key.sign`, with which the client acts as a user where only they have access, such as in their list of blocks.
+            sign: `key.sign`. The client then signs the tokens for blocks, reports and erasures, which need other rights than `token`.
         """
         self._nodes = Nodes(self._io, urls, token, user, ca, timeout)
-        self._people = People(self, self._nodes, sign)
+        self._people = People(self._nodes, sign)
 
     async def close(self) -> None:
         """Closes the connections of this process. Further calls raise `RuntimeError`."""
@@ -86,7 +85,7 @@ class AsyncClient(ConversationCommands, FileCommands):
         hold_ms: int | None = None,
         life: str | None = None,
     ) -> types.Published:
-        """Stores a JSON value or bytes. Without `life`, the first attempt may create the room.
+        """Stores a JSON value or bytes. A backend's token, which has `manage` and no role, creates no room by it.
 
         With `thread`, a reply to `ref` stays out of the room's unread count and preview.
         Each of up to 10 `files` is a path, a binary file, a `File`, or a result of `upload`.
@@ -253,14 +252,16 @@ class AsyncClient(ConversationCommands, FileCommands):
         meta: Mapping[str, object] | None = None,
         receipts: bool = False,
         members: Iterable[str | types.NewMember] | None = None,
+        by: str | None = None,
         if_missing: bool = False,
     ) -> types.Created:
-        """Creates a room, or raises `already_exists`.
+        """Creates a room, or raises `already_exists`. It is private, unless `options` has `"access": "token"`.
 
         Args:
             meta: The room's description, up to 4,096 bytes of JSON. By convention it has `title` and `picture`.
             receipts: Lets members see how far the others have read.
             members: Up to 100 users who get a grant. A caller with `manage` in its token then gets none.
+            by: The user who invites the members. The call is `forbidden` if one of them has blocked that user.
             if_missing: Leaves an existing room unchanged, and returns `existed`. This makes the call safe to repeat.
         """
         listed = encode_list("members", members)
@@ -271,17 +272,19 @@ class AsyncClient(ConversationCommands, FileCommands):
             "if_missing": if_missing or None,
         }
         is_conversation = any(value is not None for value in conversation.values())
-        body = encode_fields(options=options, placement=placement, app=app, **conversation)
+        # A user's own room is private by its name, and takes no grants.
+        defaults = {} if room.startswith("~") else {"access": "granted"}
+        body = encode_fields(options={**defaults, **(options or {})}, placement=placement, app=app, by=by, **conversation)
         request = Request("PUT", ["rooms", room], body=body, is_idempotent=if_missing, feature="conversations" if is_conversation else None)
         return cast(types.Created, await self._call(request))
 
     async def direct(self, user: str, other: str, *, prefix: str = "dm:", meta: Mapping[str, object] | None = None) -> str:
         """Opens the private conversation of two users, and returns its room. The token needs `create` and `manage` for the prefix.
 
-        The name depends on this client's user, but not on the order of the two. If `user` has left, they become a member again.
-        `meta` applies only to a new room. With `sign`, blocks apply.
+        The name depends on this client's user, but not on the order of the two. `meta` applies only to a new room.
+        If `user` has left, they return without the earlier messages. If they were removed, the call is `forbidden`.
         """
-        return await self._people.direct(user, other, prefix, meta or {})
+        return await self._people.direct(user, other, prefix, meta)
 
     async def set_options(self, room: str, options: types.Limits, *, life: str | None = None) -> types.Options:
         """Changes limits, and returns all options."""
@@ -322,10 +325,16 @@ class AsyncClient(ConversationCommands, FileCommands):
         *,
         since: Literal["beginning", "now"] | None = None,
         unread: bool | None = None,
+        by: str | None = None,
         life: str | None = None,
     ) -> int:
-        """Replaces a user's actions, and returns the offset of the change. With `unread=False`, a new member starts with nothing unread."""
-        body = encode_fields(user=user, actions=actions, since=since, unread=unread)
+        """Replaces a user's actions, and returns the offset of the change.
+
+        Args:
+            unread: With `False`, a new member starts with nothing unread.
+            by: The user who invites. A new grant is `forbidden` if its user has blocked them.
+        """
+        body = encode_fields(user=user, actions=actions, since=since, unread=unread, by=by)
         return int(await self._post(room, "grant", life, body, result="offset"))
 
     async def revoke(self, room: str, user: str | None = None, *, life: str | None = None) -> int:
@@ -336,21 +345,22 @@ class AsyncClient(ConversationCommands, FileCommands):
         """Lists grants. Pass `next` as `after`."""
         return cast(types.Grants, await self._get(["rooms", room, "grants"], {"after": after, "limit": limit, "life": life}))
 
-    # People. These need `sign`, except for `leave`. If one fails, repeat it.
+    # People. If one of these fails, repeat it.
 
     async def answer(
-        self, user: str, request: object, *, may_contact: MayContact | None = None, on_report: OnReport | None = None
+        self, user: str, request: object, *, may_contact: MayContact | None = None, on_report: OnReport | None = None, prefix: str = ""
     ) -> types.Answer:
         """Answers a request of `@roomkeeper/client/messenger` or the components. `user` must come from your own sign-in.
 
         Args:
             may_contact: Whether a user may write to another, or add them to a group. By default, nobody may.
-            on_report: Gets a user's complaint about a message. Without it, reports are refused.
+            on_report: Gets a user's complaint about a message. Without it, reports are refused. Reports need `sign`.
+            prefix: Goes before the names of new rooms. With `acme.`, they are `acme.dm:…` and `acme.group:…`.
         """
-        return await UserRequest(self, self._people, user, request, may_contact, on_report).answer()
+        return await UserRequest(self, self._people, user, request, Policy(may_contact, on_report, prefix)).answer()
 
     async def block(self, user: str, other: str) -> None:
-        """Hides `other` from `user`, and keeps `other` from writing in their direct conversations."""
+        """Hides `other` from `user`, and keeps `other` from inviting them or writing in their direct conversations."""
         await self._people.set_block(user, other, is_blocked=True)
 
     async def unblock(self, user: str, other: str) -> None:
@@ -359,21 +369,24 @@ class AsyncClient(ConversationCommands, FileCommands):
 
     async def blocked(self, user: str) -> list[str]:
         """Returns the users whom `user` has blocked, the oldest block first."""
-        return await self._people.blocks.read(user)
+        return (await self._people.standing_of(user))["blocked"]
 
-    async def notifications_of(self, event: types.WebhookEvent, *, delay: float = 10) -> list[types.Notification]:
-        """Pairs each user of a `room.unread` with the only message that they may be shown.
-
-        Another message of the burst replaces a blocked sender's, if there is one. `delay` is the webhook's `--delay` in seconds.
-        """
-        return await self._people.notifications_of(event, delay)
+    async def notifications_of(self, event: types.WebhookEvent) -> list[types.Notification]:
+        """Pairs each user of a `room.unread` with the only message that they may be shown. Other events have no notifications."""
+        if event["type"] != "room.unread":
+            return []
+        messages = {message["offset"]: message for message in event["data"]["messages"]}
+        return [{**each, "message": messages[each["offset"]]} for each in event["data"]["users"] if each["offset"] in messages]
 
     async def leave(self, room: str, user: str) -> None:
-        """Removes a member. The last manager gets a successor, and if they are also the last member, the room is deleted."""
+        """Removes a member at their wish. The last manager gets a successor, and if they are also the last member, the room is deleted."""
         await self._people.leave(room, user)
 
     async def erase(self, user: str, *, admin_urls: str | Sequence[str]) -> None:
-        """Hands a user's groups over, marks their direct conversations, and begins their erasure. Disable the account first."""
+        """Begins a user's erasure. Their groups get a successor, or are deleted if they have no other member.
+
+        Sign no token for the user meanwhile. Without `sign`, the client's token needs the role `admin`.
+        """
         await self._people.erase(user, admin_urls)
 
     # Sessions

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 from cryptography.hazmat.primitives.serialization import load_der_private_key
 
 from ._pem import decode_text, find_blocks, read_file
-from .types import Action
+from .types import TokenAction
 
 TOKEN_BYTES_MAX = 8192
 SECRET_BYTES_MIN = 32
@@ -50,7 +50,7 @@ class SigningKey:
     def sign(
         self,
         user: str,
-        scopes: Mapping[str, Sequence[Action]] | None = None,
+        scopes: Mapping[str, Sequence[TokenAction]] | None = None,
         *,
         ttl: float | timedelta = 3600,
         role: Literal["viewer", "operator", "admin"] | None = None,
@@ -84,8 +84,9 @@ class SigningKey:
 
 
 def check_user(user: str) -> None:
-    if not isinstance(user, str) or not 1 <= len(user.encode()) <= 128 or re.search(r"[\x00-\x1f\x7f-\x9f]", user):
-        raise ValueError("user: expected a string of 1 to 128 bytes without control characters")
+    # No URL's path can hold `.` or `..`.
+    if not isinstance(user, str) or user in ("", ".", "..") or len(user.encode()) > 128 or re.search(r"[\x00-\x1f\x7f-\x9f]", user):
+        raise ValueError('user: expected a string of 1 to 128 bytes without control characters, other than "." and ".."')
 
 
 def read_user(token: str) -> str:
@@ -96,10 +97,10 @@ def read_user(token: str) -> str:
         raise ValueError("token: expected a JWT with the claim `sub`") from error
 
 
-def _encode_scope(rooms: str, actions: Sequence[Action]) -> dict[str, object]:
+def _encode_scope(rooms: str, actions: Sequence[TokenAction]) -> dict[str, object]:
     # Nodes ignore unknown actions, which would hide a typo.
-    if not set(actions) <= set(get_args(Action)):
-        raise ValueError(f"scopes: expected a list of {', '.join(get_args(Action))} for {rooms!r}, got {actions!r}")
+    if not set(actions) <= set(get_args(TokenAction)):
+        raise ValueError(f"scopes: expected a list of {', '.join(get_args(TokenAction))} for {rooms!r}, got {actions!r}")
     return {"rooms": rooms, "actions": list(actions)}
 
 

@@ -3,6 +3,8 @@
 from typing import Any, Literal, NotRequired, Required, TypedDict
 
 Action = Literal["publish", "subscribe", "history", "create", "delete", "presence", "manage"]
+# `member` allows `publish`, `subscribe`, `history` and `presence`, but only in rooms where the user has a grant.
+TokenAction = Literal[Action, "member"]
 StreamRole = Literal["open", "part", "end"]
 NotifyLevel = Literal["default", "all", "mentions", "none"]
 
@@ -315,7 +317,10 @@ class RoomItems(TypedDict):
 
 
 class Recipient(TypedDict):
-    """A user to notify. Show them only the message at `offset`: their grant may hide the event's others."""
+    """A user to notify. Show them only the message at `offset`: their grant may hide the event's others.
+
+    With `valid_from`, push only to devices that registered at or after that time.
+    """
 
     user: str
     reason: Literal["mention", "reply", "message"]
@@ -323,6 +328,7 @@ class Recipient(TypedDict):
     unread: int
     mentions: NotRequired[int]
     replaces: NotRequired[int]
+    valid_from: NotRequired[int]
 
 
 class RoomUnread(TypedDict):
