@@ -1,7 +1,7 @@
 /** Follows the guides quickstart, push, messenger and marketplace as printed, on other ports. It needs the registries of npm and PyPI. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Browser, BrowserContextOptions, Page } from "playwright-core";
+import type { Browser, BrowserContextOptions, Dialog, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from "vitest";
 import { startPushService } from "../../clients/backend/test/push/push-service.js";
 import { picture } from "../../clients/console/test/chromium.js";
@@ -43,6 +43,18 @@ async function say(page: Page, text: string): Promise<void> {
   await field(page).press("Enter");
 }
 
+/** Clicks a button, confirms any question, and returns the text of the alert that follows. */
+async function alertAfter(page: Page, name: string): Promise<string> {
+  const accept = (dialog: Dialog) => dialog.accept();
+  page.on("dialog", accept);
+  // The backend tries the cluster for 30 s.
+  const alert = page.waitForEvent("dialog", { predicate: (dialog) => dialog.type() === "alert", timeout: 30_000 + PATIENCE_MS });
+  await button(page, name).click();
+  const text = (await alert).message();
+  page.off("dialog", accept);
+  return text;
+}
+
 async function chooseAction(page: Page, text: string, action: string): Promise<void> {
   const message = page.getByRole("article").filter({ hasText: text });
   await message.hover();
@@ -66,7 +78,13 @@ test.each(["Vite", "Next.js"])("the quickstart with %s", { timeout: 900_000 }, a
   for (const [route, status] of Object.entries({ session: 401, unread: 400 })) {
     expect((await fetch(`${address}/api/${route}`, { method: "POST" })).status).toBe(status);
   }
-  const signIn = (name: string, link: string) => open(link, { httpCredentials: { username: `${name}@example.com`, password: "secret" } });
+  async function signIn(name: string, link: string, options?: BrowserContextOptions): Promise<Page> {
+    const page = await open(link, options);
+    await page.getByLabel("Mail address").fill(`${name}@example.com`);
+    await page.getByLabel("Password").fill("secret");
+    await button(page, "Sign in").click();
+    return page;
+  }
 
   const ann = await signIn("ann", address);
   await button(ann, "Write to Bob").click();
@@ -88,15 +106,19 @@ test.each(["Vite", "Next.js"])("the quickstart with %s", { timeout: 900_000 }, a
   const cy = await signIn("cy", link);
   await cy.getByText("You are not a member").waitFor();
 
-  // The cluster's second start keeps its key and its messages.
+  // The site outlasts the cluster, whose second start keeps its key and its messages.
   await cluster.stop();
+  expect(await alertAfter(bob, "Write to Cy")).toContain("Please try again.");
   await startCluster().says(/Ready: /);
   await say(bob, "Yes, well done");
   await ann.getByRole("article").getByText("well done").waitFor();
   await picture(ann, `quickstart-${framework}`);
 
+  await button(bob, "Sign out").click();
+  await bob.getByLabel("Mail address").waitFor();
+
   // The guide to pushes continues here. Its backend accepts only the push service of this test.
-  await Promise.all([site.stop(), bob.close(), cy.close()]);
+  await Promise.all([site.stop(), ann.close(), bob.close(), cy.close()]);
   const service = await startPushService();
   const pushGuide = readFileSync(join(repository, "docs/push.md"), "utf8");
   expect(pushGuide.match(/^\+/gm)!.length).toBeLessThanOrEqual(15);
@@ -104,16 +126,16 @@ test.each(["Vite", "Next.js"])("the quickstart with %s", { timeout: 900_000 }, a
   const installation = splitBlocks(pushGuide).blocks.find(({ info }) => info === "sh")!;
   await guide.install([...installation.lines.map(({ text }) => text), build].join("\n"), project);
   await guide.start(serve!, project).says(/Local: /);
-  const httpCredentials = { username: "bob@example.com", password: "secret" };
-  const phone = await open(address, { httpCredentials, permissions: ["notifications"] });
+  const phone = await signIn("bob", address, { permissions: ["notifications"] });
+  await button(phone, "Notify me").waitFor();
   await replaceSubscription(phone, service.deviceOf("bob"));
   const registered = phone.waitForResponse(/api\/device/);
   await button(phone, "Notify me").click();
   expect((await registered).status()).toBe(200);
-  await say(ann, "Until tomorrow");
+  await say(await signIn("ann", link), "Until tomorrow");
   await expect.poll(() => service.received, { timeout: 180_000 }).toMatchObject([{ content: { body: "Until tomorrow", badge: 1 } }]);
   await deliver(phone, service.received[0]!.content);
-  await expect.poll(() => shownTitles(phone)).toEqual(["ann@example.com"]);
+  await expect.poll(() => shownTitles(phone)).toEqual(["Ann"]);
   await tap(phone);
   await message(phone, "Until tomorrow").and(phone.locator("[aria-current=true]")).waitFor();
 });
@@ -122,13 +144,23 @@ test("the community's messenger", { timeout: 900_000 }, async () => {
   const guide = await Guide.open("docs/messenger.md");
   const project = join(guide.checkout, "../community");
   await guide.install(guide.commands("Install").join(""), guide.checkout);
-  await guide.start(guide.commands("Start the cluster").join(""), project).says(/Ready: /);
+  const startCluster = () => guide.start(guide.commands("Start the cluster").join(""), project);
+  const cluster = startCluster();
+  await cluster.says(/Ready: /);
   for (const heading of ["Write the backend", "Write the page"]) guide.saveFiles(heading, project);
   const [build, serve] = guide.commands("Run it");
   await guide.install(build!, project);
   const site = guide.start(serve!, project);
   const address = await site.says(/Local: +(http:[/\d.:]+\d)/);
-  const signIn = (username: string) => open(address, { httpCredentials: { username, password: "secret" } });
+  async function signIn(name: string): Promise<Page> {
+    const page = await open(address);
+    await page.getByLabel("Name").fill(name);
+    await page.getByLabel("Passwort").fill("secret");
+    await button(page, "Anmelden").click();
+    return page;
+  }
+  const headers = { "Content-Type": "application/json" };
+  expect((await fetch(`${address}/api/sign-in`, { method: "POST", headers })).status).toBe(500);
 
   const anna = await signIn("anna");
   await button(anna, "Neue Unterhaltung").click();
@@ -150,16 +182,24 @@ test("the community's messenger", { timeout: 900_000 }, async () => {
     await anna.getByRole("dialog").waitFor({ state: "detached" });
   }
   await moderate("Melden");
-  await site.says(/anna reports ben: "Billige Uhren"/);
+  await site.says(/Anna Berger reports Ben Okafor: "Billige Uhren"/);
   await moderate("blockieren");
   await expect.poll(() => anna.getByText("Billige Uhren").count()).toBe(0);
-  await site.says(/push to cem: Billige Uhren/);
+  await site.says(/push to Cem Yıldız: Billige Uhren/);
 
+  // A deletion that has failed can be repeated.
+  await cluster.stop();
+  expect(await alertAfter(anna, "Konto löschen")).toContain("Bitte versuche es erneut.");
+  await startCluster().says(/Ready: /);
   anna.once("dialog", (dialog) => dialog.accept());
   await button(anna, "Konto löschen").click();
+  await button(anna, "Anmelden").waitFor();
   await ben.getByText("hat die Gruppe verlassen").waitFor();
   await button(ben, "Gruppeninfo").click();
   await ben.getByText("Du · Admin").waitFor();
+  await ben.keyboard.press("Escape");
+  await button(ben, "Abmelden").click();
+  await button(ben, "Anmelden").waitFor();
 });
 
 test("the marketplace", { timeout: 900_000 }, async () => {
@@ -207,21 +247,21 @@ test("the marketplace", { timeout: 900_000 }, async () => {
 
   await say(bob, "It is sold.");
   await ann.getByRole("article").getByText("It is sold.").waitFor();
-  await button(bob, "Block").click();
-  await button(bob, "Unblock").waitFor();
-  await say(bob, "Goodbye");
-  await bob.getByText("You cannot write to this person.").waitFor();
   await picture(ann, "market");
 
   // A refused edit keeps its text.
   await act(bob, "It is sold.", "Edit");
-  await bob.getByLabel("Edit message").fill("It is reserved.");
+  await bob.getByLabel("Edit message").fill("Pay by gift card.");
   await button(bob, "Save").click();
   await message(bob, "It is sold.").getByRole("alert").waitFor();
   await act(bob, "It is sold.", "Edit");
-  expect(await bob.getByLabel("Edit message").inputValue()).toBe("It is reserved.");
+  expect(await bob.getByLabel("Edit message").inputValue()).toBe("Pay by gift card.");
 
   // A phone's keyboard leaves this much of the screen.
   await bob.setViewportSize({ width: 375, height: 370 });
   await expect.poll(async () => (await bob.getByRole("log").boundingBox())!.height).toBeGreaterThan(150);
+
+  await button(ann, "Block").click();
+  await button(ann, "Unblock").waitFor();
+  await field(bob).waitFor({ state: "detached" });
 });
