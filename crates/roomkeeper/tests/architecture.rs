@@ -57,9 +57,10 @@ const MAY_USE: &[(&str, &str)] = &[
         "apps",
         "types fair sabotage telemetry protocol auth room sandbox cluster identity owner outbound timing",
     ),
+    // Its `ring` is the library of ciphers, which has the name of ours.
     (
         "gateway",
-        "types fair telemetry protocol auth room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge timing",
+        "types fair telemetry protocol auth ring room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge timing",
     ),
     ("monitoring", "types text telemetry auth net cluster backup owner admin platform"),
     (
