@@ -139,15 +139,21 @@ export async function checkWindows(model: Model, system: System, user: User): Pr
   if (device.room.getSnapshot().status !== "live")
     return assertSame(found(device.window.getSnapshot().messages), [], `a window outlives its room: ${user} sees`);
 
+  // The previous release's SDK keeps an erased name in the mentions that it has loaded.
+  const keepsNames = device.isReleased && model.log.some(({ mentions }) => mentions === "erased");
+  const comparable = (all: Shown[]): Shown[] => (keepsNames ? all.map((message) => ({ ...message, mentions: undefined })) : all);
+  const compare = (shown: Shown[], wanted: Shown[], fault: string): void =>
+    assertSame(comparable(shown), comparable(wanted), `${fault}: ${user} sees`);
+
   const messages = model.messages(user);
   const roots = messages.filter(({ ref }) => !ref);
-  assertSame(await loadAll(device.window, user), expected(model, system, user, roots), `a window is wrong: ${user} sees`);
+  compare(await loadAll(device.window, user), expected(model, system, user, roots), "a window is wrong");
   const root = threadRoot(model);
   if (!root) return;
   const thread = device.openThread(system.ids.get(root)!);
-  assertSame(await loadAll(thread, user), threadOf(model, system, user, root), `a thread's window is wrong: ${user} sees`);
+  compare(await loadAll(thread, user), threadOf(model, system, user, root), "a thread's window is wrong");
   const shown = thread.getSnapshot().root;
   const readable = messages.filter(({ text }) => text === root);
   const shownRoots = found(shown?.kind === "message" ? [shown] : []);
-  assertSame(shownRoots, expected(model, system, user, readable), `a thread's root is wrong: ${user} sees`);
+  compare(shownRoots, expected(model, system, user, readable), "a thread's root is wrong");
 }

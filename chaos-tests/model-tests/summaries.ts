@@ -3,7 +3,7 @@ import type { RoomInfo } from "@roomkeeper/client";
 import type { Summary } from "../../clients/typescript/src/wire/protocol.js";
 import { assertSame } from "./assertions.js";
 import type { Model } from "./model.js";
-import { isBlockedInPair, unblockedMessages } from "./rules/people.js";
+import { blockedBy, isBlockedInPair, unblockedMessages } from "./rules/people.js";
 import { badgeOf, type Counts, countsOf, type News, newsOf } from "./rules/unread.js";
 import type { User } from "./state.js";
 import type { System } from "./system/system.js";
@@ -88,11 +88,17 @@ export async function checkSummary(model: Model, system: System, user: User, rea
   compareLine(model, system, user, isExempt, { ...value, last: textsIn(value.last?.data) }, "a summary");
 }
 
+/** The previous release's SDK counts a joined room's messages itself, and knows no blocks. */
+export function countsBlockedSenders(model: Model, system: System, user: User): boolean {
+  return system.devices[user].isReleased && blockedBy(model, user).length > 0;
+}
+
 export function checkInbox(model: Model, system: System, user: User): void {
   const { client, room } = system.devices[user];
   const { rooms, badge } = client.grantedRooms.getSnapshot();
   const names = rooms.map(({ name }) => name);
   assertSame(names, model.room?.grants.has(user) ? [system.room] : [], `an inbox has the wrong rooms: ${user} has`);
+  if (countsBlockedSenders(model, system, user)) return;
   const news = newsOf(model, user);
   const { status, unread } = room.getSnapshot();
   if (status === "live") assertSame(unread, countsOf(news).unread, `a room has the wrong count: ${user} sees`);

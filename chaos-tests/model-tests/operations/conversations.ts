@@ -7,6 +7,7 @@ import { threadRoot } from "../reading.js";
 import { isSilenced, mayWrite, refusalOf } from "../rules/rights.js";
 import { isMention, newsOf, placeOf, unreadReplies } from "../rules/unread.js";
 import { type Content, type Entry, LEVELS, USERS, type User, type Vote } from "../state.js";
+import { countsBlockedSenders } from "../summaries.js";
 import { ENDS } from "../system/clock.js";
 import { REFUSAL } from "../system/moderator.js";
 import { type Text, textsIn } from "../text.js";
@@ -144,7 +145,7 @@ export const CONVERSATION_OPERATIONS: Record<string, Operation> = {
         assertSame(shown.unreadReplies, unreadReplies(model, user, root), `a window miscounts a thread: ${user} sees`);
       };
       // No push tells a window of another device's mark.
-      if (model.cursor(user, root) === 0) await system.until(checkCount);
+      if (model.cursor(user, root) === 0 && !countsBlockedSenders(model, system, user)) await system.until(checkCount);
       const outside = firstOutside(model, user, root);
       model.mark(user, root, model.messages(user).findLast(({ ref }) => ref === root)!.stamp!.offset);
       model.mark(user, "room", (outside ? outside.stamp!.offset : system.head) - 1);

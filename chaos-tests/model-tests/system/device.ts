@@ -56,6 +56,10 @@ export class Device {
     this.client.grantedRooms.subscribe(() => {});
   }
 
+  get isReleased(): boolean {
+    return this.#options.isReleased;
+  }
+
   openRoom(): void {
     this.isRoomOpen = true;
     this.room.subscribe(() => {});
