@@ -179,9 +179,11 @@ export class Model {
     return this.members().filter((member) => member === "operator" || this.room!.grants.get(member as User)!.isManager);
   }
 
-  /** Whether somebody else has revoked the user's last grant. */
+  /** Whether somebody else has revoked the user's last grant. That does not hold against the next user of an erased name. */
   wasRemoved(user: User): boolean {
-    return this.#lastChange(user)?.departure === "removed";
+    const change = this.#lastChange(user);
+    if (change?.departure !== "removed") return false;
+    return !this.#cluster.removals.some((removal) => removal.kind === "erasure" && removal.user === user && removal.time > change.time);
   }
 
   /** The offset of a read mark, or 0. */
