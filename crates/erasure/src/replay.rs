@@ -3,7 +3,7 @@
 use roomkeeper_export::removals::{Erased, erased_event};
 use roomkeeper_room::offline::OfflineShard;
 use roomkeeper_room::transfer::erasure_timer_id;
-use roomkeeper_room::{Command, Delete, Rows, RowsError, trash};
+use roomkeeper_room::{Blocks, Command, Delete, Rows, RowsError, block_room, read, trash};
 
 use crate::steps::{STEP_MAX, Step};
 use crate::survey::Survey;
@@ -45,7 +45,13 @@ pub fn replay<R: Rows>(shard: &OfflineShard<'_, R>, erasures: &[Erased]) -> Resu
         let mut after = None;
         loop {
             let names = walk::private_rooms(shard.rows, user, after.as_ref(), STEP_MAX)?;
-            names.found.into_iter().try_for_each(|(room, life)| delete(room, life))?;
+            for (room, life) in names.found {
+                delete(room.clone(), life)?;
+                // These rules note no change of a block list, so its copies would stay. A backup before format 8 has none.
+                if block_room(user).as_ref() == Some(&room) && read::newest_block_change(shard.rows)? > 0 {
+                    shard.apply(Command::Blocks(Blocks::Migrate { rooms: vec![room], is_last: false }))?;
+                }
+            }
             let Some(next) = names.next else { break };
             after = Some(next);
         }
