@@ -12,6 +12,8 @@ const SEQUENCES = {
     publish ann, unblock bob`,
   "direct is safe to repeat, and a return shows nothing of the absence": `plain direct conversation, publish ann, block ann bob,
     publish bob, unblock ann, leave bob own, publish ann, direct bob, revoke bob, direct bob`,
+  "a restore that repeats an erasure lifts that user's blocks": `plain direct conversation, block ann bob, backUp, erase ann, backUp,
+    restoreCluster oldest, direct ann`,
   "a group keeps a manager": "plain group conversation, restrict bob on, leave ann backend, erase eve, leave bob own, leave bob own",
   "neither a locked-out user nor an earlier device is notified": `plain group conversation, lockOut bob ann, signOut bob, register bob,
     publish ann, awaitPushes`,
