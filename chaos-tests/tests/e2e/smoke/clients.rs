@@ -14,11 +14,3 @@ async fn program_of_the_previous_release_runs() {
     let (cluster, folder) = (Cluster::start(1).await.unwrap(), Scratch::new().unwrap());
     program::run(&cluster.url(0), folder.path()).await.unwrap();
 }
-
-#[tokio::test]
-#[ignore]
-async fn tmp_store() {
-    let (url, device) = (std::env::var("STORE_URL").unwrap(), std::env::var("STORE_DEVICE").unwrap());
-    program::store(&url, device.as_ref()).await.unwrap();
-    program::run(&url, std::path::Path::new(&device).parent().unwrap()).await.unwrap();
-}
