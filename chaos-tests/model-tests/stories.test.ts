@@ -83,8 +83,10 @@ const STORIES = {
     leave ann own, move eve, unblock bob, stopOwner SIGTERM eve, closeAccount bob, closeAccount eve`,
   "a removed user stays out after a restore, and one who has left may return": `plain direct conversation, backUp, revoke bob,
     leave ann own, backUp, restoreRoom oldest, direct bob, restoreCluster oldest, direct bob, direct ann`,
-  "a cluster's restore that repeats a manager's erasure hands over": "plain group conversation, backUp, erase ann, backUp, restoreCluster oldest",
-  "a cluster's restore that repeats a manager's leave hands over": "plain group conversation, backUp, leave ann own, backUp, restoreCluster oldest",
+  "a cluster's restore that repeats a manager's erasure hands over":
+    "plain group conversation, backUp, erase ann, backUp, restoreCluster oldest",
+  "a cluster's restore that repeats a manager's leave hands over":
+    "plain group conversation, backUp, leave ann own, backUp, restoreCluster oldest",
   "an upload continues under another owner": `plain three-nodes, upload ann half, attach ann, stopOwner SIGKILL bob, resumeUpload ann,
     attach ann, takeTickets bob, move bob, sendFiles bob large, upload bob whole, dropUpload bob, upload ann half, erase ann, scrub`,
 };
