@@ -94,7 +94,7 @@ export async function admin(method: string, path: string, body: unknown) {
 beforeAll(async () => {
   node = await startNodes(1, { ROOMKEEPER_CLUSTER_SHARDS: "1" });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  await admin("PUT", "services/agent", { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/` });
+  await admin("PUT", "services/agent", { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`, apps: null });
   const [, source = ""] = /```ts\n(.*?)```/s.exec(readFileSync(new URL("../README.md", import.meta.url), "utf8")) ?? [];
   await admin("PUT", "apps/assistant", { entry: "app.ts", files: { "app.ts": source } });
   await admin("PUT", "apps/direct", { entry: "app.ts", files: { "app.ts": source.replace('"events"', "true") } });

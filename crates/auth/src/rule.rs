@@ -308,7 +308,7 @@ mod tests {
             (json!({}), "expected rooms with actions, or a cluster_role"),
             (json!({ "rooms": "a" }), "expected rooms with actions"),
             (json!({ "actions": "publish", "cluster_role": "admin" }), "expected rooms with actions"),
-            (json!({ "rooms": "a", "actions": "publsh" }), "actions: \"publsh\": expected publish"),
+            (json!({ "rooms": "a", "actions": "publsh" }), "actions: \"publsh\": expected member, publish"),
             (json!({ "rooms": "a b", "actions": "all" }), "rooms: \"a b\": a pattern of rooms is"),
             (json!({ "rooms": "a.{sub", "actions": "all" }), "expected } after {"),
             (json!({ "cluster_role": "root" }), "cluster_role: \"root\": expected viewer"),
