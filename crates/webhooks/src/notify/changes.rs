@@ -1,5 +1,7 @@
 //! Collects the changes that may clear a notification. It is written on the threads that apply log entries, so it does little.
 
+use std::collections::BTreeSet;
+
 use parking_lot::Mutex;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{ItemKind, MessageId, RoomName, UserId};
@@ -31,16 +33,26 @@ impl Change {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Changes(Mutex<Vec<(RoomName, Change)>>);
+pub(crate) struct Noted {
+    pub(super) changes: Vec<(RoomName, Change)>,
+    /// The users whose blocks have changed, which concerns all their rooms.
+    pub(super) blockers: BTreeSet<UserId>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Changes(Mutex<Noted>);
 
 impl Changes {
     pub(crate) fn note(&self, webhook: &Webhook, effects: &[Effect]) {
-        let mut changes = self.0.lock();
+        let Noted { changes, blockers } = &mut *self.0.lock();
         for effect in effects {
             let space = CHANGES_MAX - changes.len();
             match effect {
                 Effect::CursorMoved { room, user, .. } if space > 0 && webhook.matches(room) => {
                     changes.push((room.clone(), Change::User(user.clone())));
+                }
+                Effect::BlocksChanged { user } if blockers.len() < CHANGES_MAX => {
+                    blockers.insert(user.clone());
                 }
                 Effect::Deleted { room, .. } if space > 0 && webhook.matches(room) => {
                     changes.push((room.clone(), Change::Removal));
@@ -59,7 +71,7 @@ impl Changes {
         }
     }
 
-    pub(crate) fn take(&self) -> Vec<(RoomName, Change)> {
+    pub(crate) fn take(&self) -> Noted {
         std::mem::take(&mut *self.0.lock())
     }
 }

@@ -61,12 +61,12 @@ impl Check {
             let all = users.into_iter().map(|(user, shown)| Cleared { user, offset: shown.offset });
             return Ok(Checked { cleared: all.collect(), replacements: Vec::new() });
         };
-        let mut redacted: BTreeMap<Offset, bool> = BTreeMap::new();
+        let mut messages = BTreeMap::new();
         let mut lowest = room.next.get();
         for (_, Shown { offset, .. }) in &users {
-            if let Entry::Vacant(unknown) = redacted.entry(*offset) {
+            if let Entry::Vacant(unknown) = messages.entry(*offset) {
                 let message = read::history(rows, life, *offset, *offset, 1, 0)?.pop();
-                unknown.insert(message.is_some_and(|message| !message.has_content()));
+                unknown.insert(message.map(|message| (message.has_content(), message.from)));
                 lowest = lowest.min(offset.get().saturating_sub(LOOK_BACK));
             }
         }
@@ -93,7 +93,11 @@ impl Check {
             } else {
                 offset > news.read
             };
-            if is_unread && since <= offset && !redacted[&offset] {
+            let is_hidden = match &messages[&offset] {
+                Some((has_content, sender)) => !has_content || read::blocked(rows, &user)?.contains(sender),
+                None => false,
+            };
+            if is_unread && since <= offset && !is_hidden {
                 continue;
             }
             // In a larger room, a later message has notified nobody while this one was unread. Younger ones still have their round.

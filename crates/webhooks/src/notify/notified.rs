@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, UserId};
 
-use super::changes::Change;
+use super::changes::{Change, Noted};
 use super::check::{Check, Shown};
 use super::decision::Decision;
 use super::events::Cleared;
@@ -85,8 +85,12 @@ impl Notified {
         is_last
     }
 
-    /// Schedules a check of the notifications that these changes concern. Passes over each room's notifications at most once.
-    pub(crate) fn note(&mut self, changes: Vec<(RoomName, Change)>) {
+    /// Schedules a check of the notifications that these changes concern. Passes over each room's notifications at most once, and once
+    /// more if blocks have changed.
+    pub(crate) fn note(&mut self, Noted { changes, blockers }: Noted) {
+        if !blockers.is_empty() {
+            self.due.extend(self.shown.keys().filter(|(_, user)| blockers.contains(user)).cloned());
+        }
         let mut removals: BTreeMap<RoomName, Removals> = BTreeMap::new();
         for (room, change) in changes {
             match change {

@@ -406,6 +406,22 @@ async fn plain_webhook_gets_mentions_and_thread_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn block_clears_the_notification_of_the_blocked_sender_only() {
+    let chat = Chat::of(&["bob", "cat", "eve"]).await;
+    let _running = chat.node.run(&chat.webhook);
+    let message = chat.say("eve", "hello");
+    pass(12).await;
+    let copies = [("bob", "eve"), ("cat", "ann")].map(|(user, blocked)| BlockCopy {
+        user: user.parse().unwrap(),
+        version: 1,
+        list: [&blocked.parse().unwrap()].into_iter().collect(),
+    });
+    chat.node.apply(Command::Blocks(Blocks::Store(copies.into())));
+    pass(1).await;
+    assert_eq!(named(&chat.node, CLEARED), [about("bob", message)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn blocked_sender_neither_notifies_nor_displaces_another_message() {
     let chat = Chat::of(&["bob", "cat", "eve"]).await;
     let list = [&"eve".parse().unwrap()].into_iter().collect();
