@@ -1,7 +1,14 @@
 /** `@roomkeeper/client/messenger`: the rules of an inbox, of groups and of blocks, for the client of any platform. */
 export { hiddenIn, withoutHidden } from "./messenger/hidden.js";
 export type { Line } from "./messenger/lines.js";
-export { hasErasedPartner, type MembershipChange, membershipChanges, type NamedUser, wasErased } from "./messenger/members.js";
+export {
+  hasErasedPartner,
+  hasPartnerLeft,
+  type MembershipChange,
+  membershipChanges,
+  type NamedUser,
+  wasErased,
+} from "./messenger/members.js";
 export { type Messenger, type MessengerSnapshot, messengerOf } from "./messenger/messenger.js";
 export { type AskBackend, type BackendRequest, requestFrom } from "./messenger/requests.js";
 export { isErasedUser } from "./wire/rows.js";

@@ -170,6 +170,7 @@ const OPTIONAL = {
   joined: (names: string, _count: number) => `${names} joined`,
   left: (names: string, _count: number) => `${names} left`,
   deletedAccount: "Deleted account",
+  partnerLeft: "The other person has left this conversation, and would not get your messages.",
   partnerErased: "This account was deleted. You can no longer write here.",
 
   // Blocks and reports

@@ -266,6 +266,21 @@ test("after an operator's erasure, a line says so, and a group gets a successor"
   await yan.getByText("You · Admin").waitFor();
 });
 
+test("a direct conversation takes no message while the partner has left, and a blocked user is offered no deletion", async () => {
+  const direct = await backend.direct("zed", "wim");
+  await as("wim").publish(direct, { text: "Mine" });
+  const wim = await signIn("wim", direct);
+  await backend.leave(direct, "zed");
+  await wim.getByText("The other person has left this conversation").waitFor();
+  await backend.direct("zed", "wim");
+  await say(wim, "Welcome back");
+  await backend.block("zed", "wim");
+  await wim.getByText("You can read this conversation, but not write in it.").waitFor();
+  await act(wim, "Mine", "More actions");
+  await wim.getByRole("menuitem", { name: "Copy link" }).waitFor();
+  expect(await wim.getByRole("menuitem", { name: "Delete" }).count()).toBe(0);
+});
+
 test("a group calls an erased member a deleted account, but not a new user with the same id", async () => {
   const eva = "eva@example.com";
   const group = await createGroup("uma", "", [eva, "silent@example.com"]);

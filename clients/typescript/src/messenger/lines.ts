@@ -21,8 +21,11 @@ export interface Line extends RoomInfo {
   readonly unsent: UnsentMessage | undefined;
   /** The other member of a direct conversation. */
   readonly partner: string | undefined;
-  /** Why the user should not write, although the server may allow it: they have blocked the partner, or the partner is erased. */
-  readonly closed: "blocked" | "erased" | undefined;
+  /**
+   * Why the user should not write, although the server may allow it: they have blocked the partner, or the partner is erased or has left.
+   * Only an open conversation can tell `left`, with `hasPartnerLeft`.
+   */
+  readonly closed: "blocked" | "erased" | "left" | undefined;
 }
 
 export type Setting = "pin" | "archive" | "mute";

@@ -54,3 +54,8 @@ export function hasErasedPartner(room: RoomInfo, changes: readonly Entry[] = [])
   // An erasure revokes in the room's own name. A partner who had left before has only the `erasure`.
   return departure.from === room.name || wasErased(changes, { user: departure.user, offset: departure.offset });
 }
+
+/** Whether the other member of a direct conversation is gone. A user who is alone in one may also have opened it with themselves. */
+export function hasPartnerLeft(room: RoomInfo, changes: readonly Entry[] = []): boolean {
+  return isAlone(room) && changes.some(({ kind, user }) => kind === "revocation" && user !== room.firstMembers?.[0]);
+}

@@ -1,6 +1,6 @@
 /** One conversation, beside its open thread. */
 import type { RoomInfo } from "@roomkeeper/client";
-import { hasErasedPartner, type Line } from "@roomkeeper/client/messenger";
+import { hasErasedPartner, hasPartnerLeft, type Line } from "@roomkeeper/client/messenger";
 import { useMessages } from "@roomkeeper/react";
 import type { ReactNode } from "react";
 
@@ -58,7 +58,8 @@ export function ConversationPanes({ info: line, hasBack }: PanesProps) {
   const { texts, place, goTo } = useChat();
   const room = line.name;
   const { accessChanges } = useMessages(room);
-  const info: Line = hasErasedPartner(line, accessChanges) ? { ...line, closed: "erased" } : line;
+  const closed = hasErasedPartner(line, accessChanges) ? "erased" : hasPartnerLeft(line, accessChanges) && "left";
+  const info: Line = closed ? { ...line, closed } : line;
   const thread = place.room === room ? place.thread : undefined;
   const closeThread = () => goTo({ room });
   return (

@@ -34,6 +34,7 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
   const log = useRef<LogHandle>(null);
   const field = useRef<HTMLTextAreaElement>(null);
   const canWrite = canWriteIn(info);
+  const canRedact = info.actions?.includes("publish") ?? true;
   const isManager = isManagerOf(info);
   const hasReceipts = info.receipts === true && !thread;
   const showsMembership = chat.options.askBackend !== undefined && !thread && info.meta?.["direct"] !== true;
@@ -47,6 +48,7 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
       thread,
       isManager,
       canWrite,
+      canRedact,
       hasReceipts,
       showsMembership,
       isGroup,
@@ -54,7 +56,7 @@ export function Pane({ info, thread }: { info: RoomInfo; thread?: string }) {
       quote,
       focusComposer: () => field.current?.focus(),
     }),
-    [room, thread, isManager, canWrite, hasReceipts, showsMembership, isGroup, isPair, quote],
+    [room, thread, isManager, canWrite, canRedact, hasReceipts, showsMembership, isGroup, isPair, quote],
   );
   // Offline, a conversation that the device lacks keeps loading, but has the user's unsent messages.
   const isShown = view.status === "live" || view.status === "stale" || (view.status === "loading" && view.items.length > 0);

@@ -175,6 +175,7 @@ export const ar: AllTexts = {
   joined: (names, _count) => `انضم إلى المجموعة: ${names}`,
   left: (names, _count) => `غادر المجموعة: ${names}`,
   deletedAccount: "حساب محذوف",
+  partnerLeft: "غادر الشخص الآخر هذه المحادثة، ولن تصله رسائلك.",
   partnerErased: "حُذف هذا الحساب. لم يعد بإمكانك الكتابة هنا.",
 
   block: "حظر",

@@ -168,6 +168,7 @@ export const de: AllTexts = {
   joined: (names, count) => `${names} ${count === 1 ? "ist" : "sind"} beigetreten`,
   left: (names, count) => `${names} ${count === 1 ? "hat" : "haben"} die Gruppe verlassen`,
   deletedAccount: "Gelöschtes Konto",
+  partnerLeft: "Die andere Person hat diese Unterhaltung verlassen und würde deine Nachrichten nicht erhalten.",
   partnerErased: "Dieses Konto wurde gelöscht. Du kannst hier nicht mehr schreiben.",
 
   block: "Blockieren",

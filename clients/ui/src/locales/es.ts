@@ -169,6 +169,7 @@ export const es: AllTexts = {
   joined: (names, count) => `${names} se ${count === 1 ? "unió" : "unieron"}`,
   left: (names, count) => `${names} ${count === 1 ? "salió" : "salieron"} del grupo`,
   deletedAccount: "Cuenta eliminada",
+  partnerLeft: "La otra persona ha salido de esta conversación y no recibiría tus mensajes.",
   partnerErased: "Esta cuenta se ha eliminado. Ya no puedes escribir aquí.",
 
   block: "Bloquear",

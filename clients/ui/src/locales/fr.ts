@@ -168,6 +168,7 @@ export const fr: AllTexts = {
   joined: (names, count) => `${names} ${count === 1 ? "a" : "ont"} rejoint le groupe`,
   left: (names, count) => `${names} ${count === 1 ? "a" : "ont"} quitté le groupe`,
   deletedAccount: "Compte supprimé",
+  partnerLeft: "L’autre personne a quitté cette conversation et ne recevrait pas vos messages.",
   partnerErased: "Ce compte a été supprimé. Vous ne pouvez plus écrire ici.",
 
   block: "Bloquer",

@@ -138,6 +138,7 @@ export function ReadOnlyNotice({ info: { closed, partner, restrictedUntil } }: {
   const { texts, formats } = useChat();
   function reason(): string {
     if (closed === "erased") return texts.partnerErased;
+    if (closed === "left") return texts.partnerLeft;
     if (closed === "blocked") return texts.partnerBlocked;
     return restrictedUntil ? texts.restricted(formats.exactly(restrictedUntil)) : texts.readOnly;
   }

@@ -107,7 +107,7 @@ export function Actions({ onEdit, onReply, ...props }: ControlProps & { onEdit: 
   }
 
   const canEdit = message.own && canWrite && !message.stream && textOf(message) !== undefined;
-  const canDelete = (message.own || scope.isManager) && message.progress !== "streaming";
+  const canDelete = scope.canRedact && (message.own || scope.isManager) && message.progress !== "streaming";
   const reactions: ChatAction[] = [
     ...(hasBubbles ? BUBBLE_REACTIONS : REACTIONS).map((emoji) => ({ label: emoji, run: () => toggle(emoji) })),
     ...(hasBubbles ? [{ label: texts.moreEmoji, icon: <Icon name="plus" />, run: picker.open }] : []),

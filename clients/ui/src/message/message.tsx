@@ -30,6 +30,8 @@ export interface Scope {
   thread: string | undefined;
   isManager: boolean;
   canWrite: boolean;
+  /** Unlike `canWrite`, it holds for a restricted member, and in a closed conversation. */
+  canRedact: boolean;
   /** Whether the list shows what the others have seen. */
   hasReceipts: boolean;
   isGroup: boolean;
