@@ -194,12 +194,16 @@ it("a device that pins one room after the other loses no pin, and repeats them r
 it("a block hides a user in groups, and closes a direct conversation without hiding its past", async () => {
   const { user, ann, bob, say, rooms } = await setUp([{ title: "Chess" }]);
   const [group] = rooms;
-  async function openDirect(opener: string): Promise<string> {
-    const response = await fetch(`${url(1)}/v1/direct?user=site`, { method: "POST", body: JSON.stringify({ user: opener, other: user }) });
-    expect(response.status, await response.clone().text()).toBe(200);
-    return (await response.json()).room;
+  const [direct, empty] = [newRoom(), newRoom()];
+  // Without tokens, `/v1/direct` makes its caller a third member. These rooms begin with its two grant items too.
+  for (const [room, opener] of [
+    [direct, "bob"],
+    [empty, "cy"],
+  ] as const) {
+    const { client } = start(opener);
+    await client.createRoom(room, { members: [{ user, actions: ["subscribe"] }], meta: { direct: true, opener } });
+    await client.room(room).grant(user);
   }
-  const [direct, empty] = [await openDirect("bob"), await openDirect("cy")];
   await say(direct);
   const own = ann.client.room(group).send("Mine");
   await ann.client.outbox.drained();
