@@ -68,6 +68,7 @@ pub(crate) fn empty_step(room: RoomName, life: LifeId, user: &UserId) -> Erase {
         is_last: false,
         alias: None,
         meta: None,
+        locked_out: Vec::new(),
     }
 }
 

@@ -249,9 +249,18 @@ impl Worker<'_> {
         if job.deletes_empty_groups && work.may_manage {
             self.disband(room, &job.user).await?;
         }
+        let mut locked_out = Vec::new();
+        if work.may_manage && work.alias.is_some() {
+            let (store, user) = (self.owned.read().await?, job.user.clone());
+            locked_out =
+                self.rooms.reads().wait(move || read::candidates(&store.view(), life, &user)).await?;
+            locked_out.retain(|member| self.rooms.access().standing(member).locked_out);
+        }
         for step in work.steps(room, life, &job.user) {
             match step {
-                Step::Erase(erase) => counts.messages += self.erase(erase).await?,
+                Step::Erase(erase) => {
+                    counts.messages += self.erase(Erase { locked_out: locked_out.clone(), ..erase }).await?;
+                }
                 Step::DeleteSession => counts.sessions += u64::from(self.delete(room.clone(), life).await?),
                 Step::TellApp { is_last: true } => self.tell_app((room, life), job, counts).await?,
                 Step::TellApp { is_last: false } => {

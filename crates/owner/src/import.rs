@@ -175,7 +175,7 @@ impl Import {
         self.copy(staged, files, removals.filter(batch.records).await?).await?;
         self.add_all(staged, removals.announcements()).await?;
         let mut catch_up = removals.catch_up().await?;
-        self.add_all(staged, removals.grants().await?.into_iter()).await?;
+        self.add_all(staged, removals.grants(&mut catch_up).await?.into_iter()).await?;
         self.add_all(staged, removals.settings(&mut catch_up).await?.into_iter()).await?;
         removals.check_erasures()?;
         let last = Step::CatchUp { life, replace: self.replace, removals: catch_up };

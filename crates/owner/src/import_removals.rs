@@ -14,7 +14,8 @@ use roomkeeper_room::GRANTS_MAX;
 use roomkeeper_room::tombstones::narrow_grant;
 use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, Header, Position, Record};
 use roomkeeper_types::{
-    Access, Ancestor, Lineage, MessageId, NotifyLevel, Offset, RestoredLog, RoomName, Timestamp, UserId,
+    Access, Action, Ancestor, Lineage, MessageId, NotifyLevel, Offset, RestoredLog, RoomName, Timestamp,
+    UserId,
 };
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -59,6 +60,8 @@ pub(crate) struct Removals<'a> {
     keeps_settings: bool,
     /// The export's grants with their lines, held back if `keeps_grants`.
     saved: BTreeMap<UserId, (usize, Grant)>,
+    /// Whether the grant of a manager was left out, because that user has gone since.
+    has_lost_manager: bool,
 }
 
 impl<'a> Removals<'a> {
@@ -78,6 +81,7 @@ impl<'a> Removals<'a> {
             keeps_grants: wants_current && header.options.access == Access::Granted,
             keeps_settings: wants_current,
             saved: BTreeMap::new(),
+            has_lost_manager: false,
         };
         for name in copy.into_iter().chain([exported]) {
             let original = removals.find(name).await?;
@@ -124,7 +128,9 @@ impl<'a> Removals<'a> {
             if matches!(record, Record::Timer { .. }) {
                 left.extend(self.filter.take_events().into_iter().map(|event| (line, event)));
             }
+            let is_manager = matches!(&record, Record::Grant { actions, .. } if actions.has(Action::Manage));
             match self.filter.pass(record).map_err(refusal)? {
+                None => self.has_lost_manager |= is_manager,
                 Some(Record::Grant { user, actions, since }) if self.keeps_grants && !actions.is_empty() => {
                     if self.saved.insert(user.clone(), (line, Grant { user, actions, since })).is_some() {
                         return Err(Error::bad_request(format!("line {line}: the user has a grant already")));
@@ -135,7 +141,7 @@ impl<'a> Removals<'a> {
                 }
                 Some(Record::Description { .. } | Record::Notify(..) | Record::Restriction(..))
                     if self.source_of_settings().is_some() => {}
-                record => left.extend(record.map(|record| (line, record))),
+                Some(record) => left.push((line, record)),
             }
         }
         Ok(left)
@@ -151,8 +157,13 @@ impl<'a> Removals<'a> {
 
     /// Reads what the originals have added to their logs. Call it before [`Removals::grants`], so that no change falls between them.
     pub(crate) async fn catch_up(&self) -> Result<CatchUp, Error> {
-        let mut catch_up =
-            CatchUp { redactions: Vec::new(), replaced: None, keeps_grants: false, settings_revision: None };
+        let mut catch_up = CatchUp {
+            redactions: Vec::new(),
+            replaced: None,
+            keeps_grants: false,
+            settings_revision: None,
+            has_lost_manager: false,
+        };
         for original in &self.originals {
             let Some(mut seen) = original.seen else { continue };
             let mut expected = seen.uncounted;
@@ -176,13 +187,15 @@ impl<'a> Removals<'a> {
         Ok(catch_up)
     }
 
-    /// The grants that take the place of those that [`Removals::filter`] has held back.
-    pub(crate) async fn grants(&self) -> Result<Vec<Numbered>, Error> {
-        let mut grants = match self.originals.iter().position(|original| original.is_granted) {
-            _ if !self.keeps_grants => return Ok(Vec::new()),
-            Some(index) => self.current_grants(&self.originals[index]).await?,
+    /// The grants that take the place of those that [`Removals::filter`] has held back. `catch_up` is told if a manager is missing.
+    pub(crate) async fn grants(&self, catch_up: &mut CatchUp) -> Result<Vec<Numbered>, Error> {
+        let current = self.originals.iter().find(|original| self.keeps_grants && original.is_granted);
+        let mut grants = match current {
+            Some(original) => self.current_grants(original).await?,
             None => self.saved.clone(),
         };
+        let managers = grants.values().filter(|(_, grant)| grant.actions.has(Action::Manage));
+        let managers: Vec<_> = managers.map(|(_, grant)| grant.user.clone()).collect();
         let users: Vec<_> = grants.keys().cloned().collect();
         let mut has_current = false;
         for original in &self.originals {
@@ -206,8 +219,13 @@ impl<'a> Removals<'a> {
         for erased in erasures(self.import)?.iter().filter(|erased| erased.finished.is_none()) {
             grants.remove(&erased.user);
         }
-        let grants = grants.into_values().filter(|(_, grant)| !grant.actions.is_empty());
+        grants.retain(|_, (_, grant)| !grant.actions.is_empty());
+        // Today's grants have the successors of the export's managers already.
+        let has_lost_manager = (self.has_lost_manager && current.is_none())
+            || managers.iter().any(|user| !grants.contains_key(user));
+        catch_up.has_lost_manager = has_lost_manager && self.import.rooms.host.has_format_8();
         Ok(grants
+            .into_values()
             .map(|(line, Grant { user, actions, since })| (line, Record::Grant { user, actions, since }))
             .collect())
     }

@@ -25,9 +25,12 @@ impl LocalRoom {
         user: &UserId,
     ) -> Result<(), Error> {
         let admitted = self.admit_messages(identity, 1)?;
+        let locked_out = self.find_locked_out_candidates(user).await?;
         let mut result = Ok(());
         for _ in 0..LEAVE_ATTEMPTS {
-            result = self.change_membership(user, MembershipChange::Leave).await;
+            result = self
+                .change_membership(user, MembershipChange::Leave { locked_out: locked_out.clone() })
+                .await;
             if has_code(&result, ErrorCode::Conflict) {
                 result = self.disband((identity, from), user).await;
             }
@@ -40,6 +43,16 @@ impl LocalRoom {
         }
         admitted.commit();
         Ok(())
+    }
+
+    /// Replicas know nothing of revoked tokens, so the command names these members.
+    async fn find_locked_out_candidates(&self, user: &UserId) -> Result<Vec<UserId>, Error> {
+        let view = self.current_view().await?;
+        let Some(info) = self.find_in(&view, None).await? else { return Ok(Vec::new()) };
+        let user = user.clone();
+        let mut members = self.read(&view, move |view| read::candidates(view, info.life, &user)).await?;
+        members.retain(|member| self.rooms.access.standing(member).locked_out);
+        Ok(members)
     }
 
     async fn disband(

@@ -1,9 +1,10 @@
 //! Reading grants: of a user in a room, of a room, and of a user.
 
-use roomkeeper_types::{LifeId, RoomName, UserId};
+use roomkeeper_types::{Action, LifeId, RoomName, UserId};
 
 use super::{NameRange, Names, name_row};
-use crate::row::{GrantRow, NameRow};
+use crate::entry::command::membership::CANDIDATES_MAX;
+use crate::row::{GrantRow, NameRow, SlotRow};
 use crate::tables::keys;
 use crate::tables::scan::{Order, collect, scan_while};
 use crate::tables::table::Table;
@@ -35,6 +36,22 @@ pub fn grants<R: Rows>(
     collect(rows, (from, to), Order::Forward, limit, |key, value| {
         Ok(Some((keys::read_user_key(key)?, GrantRow::decode(key, value)?)))
     })
+}
+
+/// The members among whom this user's successor would be chosen. A user who does not manage the room needs none.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn candidates<R: Rows>(rows: &R, life: LifeId, user: &UserId) -> Result<Vec<UserId>, RowsError> {
+    let mut members = Vec::new();
+    if grant(rows, life, user)?.is_some_and(|grant| grant.actions.has(Action::Manage)) {
+        for key in (0..CANDIDATES_MAX).map(|number| keys::slot(life, number)) {
+            let Some(value) = rows.get(&key)? else { break };
+            members.push(SlotRow::decode(&key, &value)?.user);
+        }
+    }
+    members.retain(|member| member != user);
+    Ok(members)
 }
 
 /// As [`names`](super::names), but only looks at the rooms in which the user has or had a grant. `wanted` has to check the grant: the

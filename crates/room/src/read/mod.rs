@@ -29,7 +29,7 @@ pub(crate) use current::Related;
 pub use current::{CurrentMessage, PageReader};
 pub(crate) use files::file_row;
 pub use files::{AttachedFile, Folders, embedded_bytes, file, folders, pieces, upload, uploads};
-pub use grants::{grant, granted_names, grants};
+pub use grants::{candidates, grant, granted_names, grants};
 pub use items::{backlog, digest, edited_message, last_message, message, offset_of, uncounted};
 pub use news::{News, Reason, UnreadMessage};
 pub use page::{Page, PageError, PageQuery, page};

@@ -142,7 +142,7 @@ impl OpenRoom {
         let from = UserId::from(&self.row.name);
         let seed = MessageId([0; 16]);
         if actions.is_empty() {
-            self.hand_over(run, &user, seed, stamp, &mut Vec::new())?;
+            self.hand_over(run, (&user, &[]), seed, stamp, &mut Vec::new())?;
         }
         let by = Granter { sender: (&from, Via::Room), since, id: self.next_id(seed) };
         self.change_grant(run, &GrantChange { user, actions, since: None }, by, stamp, &mut Vec::new())

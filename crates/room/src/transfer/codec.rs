@@ -7,6 +7,7 @@
 //!          4 │ life                                                                                   abort
 //!          8 │ as 3 │ count u32 │ id (16) … │ (life │ next u64 │ uncounted u64)? │ grants flag        catch up
 //!          9 │ as 8 │ revision u32                                                                    catch up, with settings
+//!         10 │ as 8 │ revision u32?                                                                   catch up, with a successor
 //! record   1 │ hash (32)                                  leaf
 //!          2 │ offset u64 │ value                         message
 //!          3 │ value                                      hold
@@ -77,7 +78,11 @@ impl Step {
                 out.put_flag(*replace);
             }
             Self::CatchUp { life, replace, removals } => {
-                out.put_u8(if removals.settings_revision.is_some() { 9 } else { 8 });
+                out.put_u8(match removals {
+                    CatchUp { has_lost_manager: true, .. } => 10,
+                    CatchUp { settings_revision: Some(_), .. } => 9,
+                    _ => 8,
+                });
                 out.put_life(*life);
                 out.put_flag(*replace);
                 out.put_list(&removals.redactions, |out, id| out.put_slice(&id.0));
@@ -87,7 +92,9 @@ impl Step {
                     out.put_u64(seen.uncounted);
                 });
                 out.put_flag(removals.keeps_grants);
-                if let Some(revision) = removals.settings_revision {
+                if removals.has_lost_manager {
+                    out.put_option(removals.settings_revision, BufMut::put_u32);
+                } else if let Some(revision) = removals.settings_revision {
                     out.put_u32(revision);
                 }
             }
@@ -121,7 +128,7 @@ impl Step {
             }
             3 => Self::Finish { life: step.life()?, replace: step.flag()? },
             4 => Self::Abort(step.life()?),
-            tag @ (8 | 9) => Self::CatchUp {
+            tag @ 8..=10 => Self::CatchUp {
                 life: step.life()?,
                 replace: step.flag()?,
                 removals: CatchUp {
@@ -130,7 +137,12 @@ impl Step {
                         Ok(Position { life: step.life()?, next: step.offset()?, uncounted: step.u64()? })
                     })?,
                     keeps_grants: step.flag()?,
-                    settings_revision: (tag == 9).then(|| step.u32()).transpose()?,
+                    settings_revision: match tag {
+                        8 => None,
+                        9 => Some(step.u32()?),
+                        _ => step.option(Reader::u32)?,
+                    },
+                    has_lost_manager: tag == 10,
                 },
             },
             _ => return Err("unknown step of an import"),

@@ -216,6 +216,8 @@ pub struct CatchUp {
     pub keeps_grants: bool,
     /// The revision of the replaced room's settings that was staged, and must still be the current one. From format 6 on.
     pub settings_revision: Option<u32>,
+    /// Whether a manager's grant was left out, so that the room may need a successor. Needs format 8.
+    pub has_lost_manager: bool,
 }
 
 /// The end of a room's log at some moment.

@@ -241,6 +241,7 @@ async fn only_the_erasure_item_names_an_erased_user() {
         is_last: true,
         alias: ALIAS_OF_EVE.parse().ok(),
         meta: None,
+        locked_out: Vec::new(),
     }));
     let _running = node.run(&webhook);
     pass(2).await;

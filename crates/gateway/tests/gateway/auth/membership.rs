@@ -1,6 +1,7 @@
 //! The routes for direct conversations and for leaving. The crate `room` tests their rules.
 
 use http::{Method, StatusCode};
+use roomkeeper_auth::Subject;
 use serde_json::{Value, json};
 
 use super::{master, nodes, rest, scope, token};
@@ -127,6 +128,38 @@ async fn leaving_hands_over_and_deletes_the_room_of_the_last_member() {
         assert_eq!(member(&other, "ben").delete("/v1/users/ben/rooms/group:1").await.status, StatusCode::OK);
         assert_eq!(backend(&owner).get("/v1/rooms/group:1").await.code(), "not_found");
     }
+}
+
+const GROUP: &str =
+    r#"{"members": [{"user": "ann", "actions": ["subscribe", "manage"]}, {"user": "ben"}, {"user": "cy"}]}"#;
+
+async fn managers_of(node: &Served, room: &str) -> Vec<Value> {
+    let grants = backend(node).get(&format!("/v1/rooms/{room}/grants")).await.body["grants"].take();
+    let manages = |grant: &&Value| grant["actions"].as_array().unwrap().contains(&json!("manage"));
+    grants.as_array().unwrap().iter().filter(manages).map(|grant| grant["user"].clone()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn locked_out_member_is_passed_over_as_a_successor() {
+    let (cluster, owner, other) = nodes().await;
+    backend(&owner).send(Method::PUT, "/v1/rooms/group:1", GROUP).await;
+    cluster.revoke(Subject::User("ben".to_owned()), None);
+    assert_eq!(backend(&other).delete("/v1/users/ann/rooms/group:1").await.status, StatusCode::OK);
+    assert_eq!(managers_of(&owner, "group:1").await, ["cy"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn import_of_a_deleted_room_hands_over_if_its_manager_has_left_since() {
+    let (_cluster, owner, _other) = nodes().await;
+    backend(&owner).send(Method::PUT, "/v1/rooms/group:1", GROUP).await;
+    let export = backend(&owner).get("/v1/rooms/group:1/export").await.body;
+    backend(&owner).delete("/v1/users/ann/rooms/group:1").await;
+    assert!(backend(&owner).delete("/v1/rooms/group:1").await.status.is_success());
+    let import =
+        backend(&owner).send(Method::POST, "/v1/rooms/group:1/import", export.as_str().unwrap()).await;
+    assert!(import.status.is_success(), "{import:?}");
+    assert_eq!(members_of(&owner, "group:1").await, ["ben", "cy"]);
+    assert_eq!(managers_of(&owner, "group:1").await, ["ben"]);
 }
 
 #[tokio::test(start_paused = true)]

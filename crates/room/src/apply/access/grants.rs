@@ -170,6 +170,9 @@ impl OpenRoom {
         stamp: Stamp,
         effects: &mut Vec<Effect>,
     ) -> Result<(), RowsError> {
+        if run.rules >= Rules::Format8 {
+            self.remove_marks(run)?;
+        }
         let (former, at) = (run.grant(self.life, user)?, self.row.next);
         let is_own = by.sender == (user, Via::Client);
         match former {

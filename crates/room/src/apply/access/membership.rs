@@ -6,16 +6,13 @@ use super::grants::{GRANTS_MAX, Granter, NOT_GRANTED};
 use crate::apply::run::open::OpenRoom;
 use crate::apply::run::overlay::{Run, Stamp};
 use crate::apply::{Applier, Effect, Outcome, Refusal, Stop, check_life};
-use crate::entry::command::membership::{Membership, MembershipChange};
+use crate::entry::command::membership::{CANDIDATES_MAX, Membership, MembershipChange};
 use crate::entry::command::{Delete, GrantChange, Trash};
 use crate::entry::due::TellId;
 use crate::entry::ran::derived_id;
-use crate::row::SlotRow;
+use crate::row::{GrantRow, SlotRow};
 use crate::tables::keys;
 use crate::{Rows, RowsError};
-
-/// A successor is chosen among this many slots, because applying cannot scan. Replicas agree on it: never change it.
-const CANDIDATES_MAX: u32 = 100;
 
 impl<R: Rows> Applier<'_, R> {
     pub(crate) fn change_membership(
@@ -32,8 +29,10 @@ impl<R: Rows> Applier<'_, R> {
         let is_alone = room.row.tallies.grants == 1 && room.is_last_manager(run, &user)?;
         let before = room.row.next;
         match change {
-            MembershipChange::Leave if is_alone => return Err(Refusal::LastManager(user).into()),
-            MembershipChange::Leave => room.leave(run, user, seed, stamp, effects)?,
+            MembershipChange::Leave { .. } if is_alone => return Err(Refusal::LastManager(user).into()),
+            MembershipChange::Leave { locked_out } => {
+                room.leave(run, (user, &locked_out), seed, stamp, effects)?;
+            }
             MembershipChange::Return { life, by } => {
                 room.readmit(run, (life, user), (&by, seed), stamp, effects)?;
             }
@@ -58,12 +57,12 @@ impl OpenRoom {
     fn leave<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
-        user: UserId,
+        (user, locked_out): (UserId, &[UserId]),
         seed: MessageId,
         stamp: Stamp,
         effects: &mut Vec<Effect>,
     ) -> Result<(), RowsError> {
-        self.hand_over(run, &user, seed, stamp, effects)?;
+        self.hand_over(run, (&user, locked_out), seed, stamp, effects)?;
         let by =
             Granter { sender: (&user, Via::Client), since: GrantStart::Beginning, id: self.next_id(seed) };
         let revocation = GrantChange { user: user.clone(), actions: Actions::NONE, since: None };
@@ -103,7 +102,7 @@ impl OpenRoom {
     pub(crate) fn hand_over<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
-        user: &UserId,
+        (user, locked_out): (&UserId, &[UserId]),
         seed: MessageId,
         stamp: Stamp,
         effects: &mut Vec<Effect>,
@@ -111,35 +110,52 @@ impl OpenRoom {
         if !self.is_last_manager(run, user)? {
             return Ok(());
         }
-        let Some((successor, actions)) = self.find_successor(run, user, stamp)? else { return Ok(()) };
-        let actions = actions.iter().chain([Action::Manage]).collect();
+        let Some((successor, grant)) = self.find_successor(run, (Some(user), locked_out), stamp)? else {
+            return Ok(());
+        };
+        let actions = with_manage(grant.actions);
         let from = UserId::from(&self.row.name);
         let by = Granter { sender: (&from, Via::Room), since: GrantStart::Beginning, id: self.next_id(seed) };
         self.change_grant(run, &GrantChange { user: successor, actions, since: None }, by, stamp, effects)
     }
 
-    /// Members who may write come first, then those who see the most of the past, then the first name.
+    /// Makes a member of a staged room its manager, unless it has one. Nobody subscribes to this life yet, so there is no item.
+    pub(crate) fn ensure_manager<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        stamp: Stamp,
+    ) -> Result<(), RowsError> {
+        if self.row.tallies.managers == 0
+            && let Some((successor, grant)) = self.find_successor(run, (None, &[]), stamp)?
+        {
+            self.remove_grant(run, &successor, grant)?;
+            self.add_grant(run, &successor, with_manage(grant.actions), grant.since);
+        }
+        Ok(())
+    }
+
+    /// Members who can sign in come first, then those who may write, then those who see the most of the past, then the first name.
     fn find_successor<R: Rows>(
         &self,
         run: &mut Run<'_, R>,
-        leaving: &UserId,
+        (leaving, locked_out): (Option<&UserId>, &[UserId]),
         stamp: Stamp,
-    ) -> Result<Option<(UserId, Actions)>, RowsError> {
+    ) -> Result<Option<(UserId, GrantRow)>, RowsError> {
         let mut candidates = Vec::new();
         for number in 0..self.row.tallies.grants.min(CANDIDATES_MAX) {
             run.meter.count(1, 0)?;
             let missing = || RowsError::missing(&keys::slot(self.life, number));
             let SlotRow { user, .. } = run.slot(self.life, number)?.ok_or_else(missing)?;
-            if user == *leaving {
+            if Some(&user) == leaving {
                 continue;
             }
             let grant = run.grant(self.life, &user)?.ok_or_else(missing)?;
             let is_restricted = self.restriction(run, &user)?.is_some_and(|until| until > stamp.time);
             let is_silenced = is_restricted || !grant.actions.has(Action::Publish);
-            candidates.push(((is_silenced, grant.since.offset(), user), grant.actions));
+            candidates.push(((locked_out.contains(&user), is_silenced, grant.since.offset(), user), grant));
         }
         let senior = candidates.into_iter().min_by(|(one, _), (other, _)| one.cmp(other));
-        Ok(senior.map(|((.., user), actions)| (user, actions)))
+        Ok(senior.map(|((.., user), grant)| (user, grant)))
     }
 
     fn is_last_manager<R: Rows>(&self, run: &mut Run<'_, R>, user: &UserId) -> Result<bool, RowsError> {
@@ -151,4 +167,8 @@ impl OpenRoom {
     pub(crate) fn next_id(&self, seed: MessageId) -> MessageId {
         derived_id(&seed.0, self.life, TellId { at: self.row.next, place: 0 })
     }
+}
+
+fn with_manage(actions: Actions) -> Actions {
+    actions.iter().chain([Action::Manage]).collect()
 }

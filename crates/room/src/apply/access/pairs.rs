@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use roomkeeper_types::{Action, Actions, LifeId, RoomName, UserId};
 
+use crate::apply::run::open::OpenRoom;
+use crate::apply::run::overlay::Run;
 use crate::read::{self, RoomInfo};
 use crate::row::{BlocksRow, GrantRow, SlotRow};
 use crate::tables::keys;
@@ -40,12 +42,36 @@ impl Pair<'_> {
 
     /// Before format 8, a block was stored as `create` in place of `publish`. That mark holds until the shard has the partner's list.
     fn without_mark(self, actions: Actions) -> Actions {
-        let digits = self.room.as_str().as_bytes().last_chunk::<DIRECT_DIGITS>();
-        let is_direct = digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit));
-        if !is_direct || actions.has(Action::Publish) {
+        if !self.is_direct() || actions.has(Action::Publish) {
             return actions;
         }
         actions.iter().map(|action| if action == Action::Create { Action::Publish } else { action }).collect()
+    }
+
+    fn is_direct(self) -> bool {
+        let digits = self.room.as_str().as_bytes().last_chunk::<DIRECT_DIGITS>();
+        digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+    }
+}
+
+impl OpenRoom {
+    /// Removes the marks that lists have replaced. Call it before the members change, because only a pair ignores them.
+    pub(super) fn remove_marks<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<(), RowsError> {
+        let pair = Pair { room: &self.row.name, life: self.life };
+        if !self.row.tallies.is_pair() || !pair.is_direct() {
+            return Ok(());
+        }
+        let missing = || RowsError::missing(&keys::slot(self.life, 0));
+        let first = run.slot(self.life, 0)?.ok_or_else(missing)?.user;
+        let second = run.slot(self.life, 1)?.ok_or_else(missing)?.user;
+        for (user, partner) in [(&first, &second), (&second, &first)] {
+            let grant = run.grant(self.life, user)?.ok_or_else(missing)?;
+            let actions = pair.without_mark(grant.actions);
+            if actions != grant.actions && run.get(&keys::blocks(partner))?.is_some() {
+                run.put(keys::grant(self.life, user), GrantRow { actions, ..grant }.encode());
+            }
+        }
+        Ok(())
     }
 }
 

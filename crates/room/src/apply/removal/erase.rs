@@ -125,9 +125,9 @@ impl OpenRoom {
         stamp: Stamp,
         effects: &mut Vec<Effect>,
     ) -> Result<u64, RowsError> {
-        let Erase { room, user, seed, alias, .. } = erase;
+        let Erase { room, user, seed, alias, locked_out, .. } = erase;
         if alias.is_some() {
-            self.hand_over(run, user, *seed, stamp, effects)?;
+            self.hand_over(run, (user, locked_out), *seed, stamp, effects)?;
         }
         let at = self.row.next;
         let sender = (&UserId::from(room), Via::Room);

@@ -4,12 +4,13 @@
 //! grant     life? │ from │ flags: 1 exempt, 2 starts read │ id (16) │ change
 //! change    user │ actions u8 │ since: 0 none, 1 beginning, 2 now
 //! erase     life │ user │ offsets: u64 … │ consumers … │ hold ids … │ seed (16) │ last flag
-//!           from format 8 on, unless both are missing: │ alias? │ meta?
+//!           from format 8 on, unless all are missing: │ alias? │ meta? │ locked-out users …
 //! ```
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{LifeId, Since};
 
+use super::membership::users_len;
 use crate::entry::command::{Erase, Grant, GrantChange};
 use crate::entry::wire::{Reader, Reason, WriteExt, option_len};
 
@@ -72,10 +73,10 @@ impl Grant {
 }
 
 impl Erase {
-    /// Whether it has an alias or a `meta`.
+    /// Whether it has an alias, a `meta` or locked-out members.
     #[must_use]
     pub fn needs_format_8(&self) -> bool {
-        self.alias.is_some() || self.meta.is_some()
+        self.alias.is_some() || self.meta.is_some() || !self.locked_out.is_empty()
     }
 
     pub(crate) fn encoded_len(&self) -> usize {
@@ -83,7 +84,7 @@ impl Erase {
         let lists = 3 * 4 + 8 * self.offsets.len() + consumers + 12 * self.holds.len();
         let alias = 1 + self.alias.as_ref().map_or(0, |alias| 1 + alias.as_str().len());
         let meta = 1 + self.meta.as_ref().map_or(0, |meta| 8 + meta.len());
-        let rest = if self.needs_format_8() { alias + meta } else { 0 };
+        let rest = if self.needs_format_8() { alias + meta + users_len(&self.locked_out) } else { 0 };
         LifeId::LEN + 1 + self.user.as_str().len() + lists + 16 + 1 + rest
     }
 
@@ -98,6 +99,7 @@ impl Erase {
         if self.needs_format_8() {
             out.put_option(self.alias.as_ref(), |out, alias| out.put_name(alias.as_str()));
             out.put_option(self.meta.as_ref(), |out, meta| out.put_long_bytes(meta));
+            out.put_list(&self.locked_out, |out, user| out.put_name(user.as_str()));
         }
     }
 
@@ -113,14 +115,19 @@ impl Erase {
             is_last: entry.flag()?,
             alias: None,
             meta: None,
+            locked_out: Vec::new(),
         })
     }
 
     /// `meta` is a slice of `whole`, the bytes that `entry` reads.
     pub(crate) fn read_with_alias(entry: &mut Reader<'_>, whole: &Bytes) -> Result<Self, Reason> {
         let step = Self::read(entry)?;
-        let step =
-            Self { alias: entry.option(Reader::user)?, meta: entry.option(|it| it.text(whole))?, ..step };
+        let step = Self {
+            alias: entry.option(Reader::user)?,
+            meta: entry.option(|it| it.text(whole))?,
+            locked_out: entry.list(2, Reader::user)?,
+            ..step
+        };
         if step.needs_format_8() { Ok(step) } else { Err("non-canonical encoding of an erasure") }
     }
 }

@@ -1,13 +1,13 @@
 //! The layout of a [`Membership`] in a log entry, behind the command's number and room.
 //!
 //! ```text
-//! membership    user │ seed (16) │ 1                                          leave
+//! membership    user │ seed (16) │ 1 │ count u32 │ user …                     leave
 //!                                  2 │ life │ by                              return
 //!                                  3 │ count u32 │ consumer … │ keep_ms u64?    disband
 //! ```
 
 use bytes::BufMut;
-use roomkeeper_types::LifeId;
+use roomkeeper_types::{LifeId, UserId};
 
 use super::write::webhooks_len;
 use crate::entry::command::membership::{Membership, MembershipChange};
@@ -20,7 +20,7 @@ const DISBAND: u8 = 3;
 impl Membership {
     pub(crate) fn encoded_len(&self) -> usize {
         let change = match &self.change {
-            MembershipChange::Leave => 0,
+            MembershipChange::Leave { locked_out } => users_len(locked_out),
             MembershipChange::Return { by, .. } => LifeId::LEN + 1 + by.as_str().len(),
             MembershipChange::Disband { webhooks, keep_ms } => {
                 webhooks_len(webhooks) + option_len(*keep_ms, 8)
@@ -33,7 +33,10 @@ impl Membership {
         out.put_name(self.user.as_str());
         out.put_slice(&self.seed.0);
         match &self.change {
-            MembershipChange::Leave => out.put_u8(LEAVE),
+            MembershipChange::Leave { locked_out } => {
+                out.put_u8(LEAVE);
+                out.put_list(locked_out, |out, user| out.put_name(user.as_str()));
+            }
             MembershipChange::Return { life, by } => {
                 out.put_u8(RETURN);
                 out.put_life(*life);
@@ -50,7 +53,7 @@ impl Membership {
     pub(crate) fn read(entry: &mut Reader<'_>) -> Result<Self, Reason> {
         let (room, user, seed) = (entry.room()?, entry.user()?, entry.message_id()?);
         let change = match entry.u8()? {
-            LEAVE => MembershipChange::Leave,
+            LEAVE => MembershipChange::Leave { locked_out: entry.list(2, Reader::user)? },
             RETURN => MembershipChange::Return { life: entry.life()?, by: entry.user()? },
             DISBAND => MembershipChange::Disband {
                 webhooks: entry.list(2, Reader::consumer)?,
@@ -60,4 +63,8 @@ impl Membership {
         };
         Ok(Self { room, user, seed, change })
     }
+}
+
+pub(super) fn users_len(users: &[UserId]) -> usize {
+    4 + users.iter().map(|user| 1 + user.as_str().len()).sum::<usize>()
 }

@@ -2,6 +2,9 @@
 
 use roomkeeper_types::{ConsumerId, LifeId, MessageId, RoomName, UserId};
 
+/// A successor is chosen among this many slots, because applying cannot scan. Replicas agree on it: never change it.
+pub(crate) const CANDIDATES_MAX: u32 = 100;
+
 /// The refusal of a [`Membership`] while the cluster has an earlier format.
 pub const MEMBERSHIP_NEEDS_FORMAT_8: &str =
     "direct conversations and leaving need format 8: an operator has to run `roomkeeper upgrade finish`";
@@ -23,7 +26,7 @@ impl Membership {
     /// As [`Command::user`](crate::Command::user). An erasure disbands rooms too, so that is nobody's command.
     pub(crate) fn sender(&self) -> Option<&UserId> {
         match self.change {
-            MembershipChange::Leave | MembershipChange::Return { .. } => Some(&self.user),
+            MembershipChange::Leave { .. } | MembershipChange::Return { .. } => Some(&self.user),
             MembershipChange::Disband { .. } => None,
         }
     }
@@ -33,7 +36,10 @@ impl Membership {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipChange {
     /// Remove the user's grant, and give the last manager a successor. A manager without other members is refused.
-    Leave,
+    Leave {
+        /// The [candidates](crate::read::candidates) who cannot sign in. They are the last choice for a successor.
+        locked_out: Vec<UserId>,
+    },
     /// Give a user without a grant one that starts now, unless somebody else removed the user.
     Return {
         /// The life that the owner has checked.

@@ -337,6 +337,8 @@ pub struct Erase {
     pub alias: Option<UserId>,
     /// The room's new `meta`. Needs format 8.
     pub meta: Option<Bytes>,
+    /// As in [`MembershipChange::Leave`](crate::MembershipChange::Leave). Needs format 8.
+    pub locked_out: Vec<UserId>,
 }
 
 /// Append messages with neighbouring offsets, all or none.

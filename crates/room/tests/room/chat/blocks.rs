@@ -94,6 +94,8 @@ fn mark_of_format_7_holds_until_the_list_decides() {
     assert_eq!(shard.refusal(hello(direct)), BLOCKED);
     shard.ok(copy("ann", 2, &[]));
     shard.ok(hello(direct));
+    shard.ok(in_room(direct, grant("backend", 2, "moderator", Actions::MEMBER, None)));
+    shard.ok(in_room(direct, say("bob", 3, "no longer a pair")));
 
     // Neither a moderator's read-only grant nor a grant in another room is a mark.
     for (room, actions) in [(direct, [Action::Subscribe].into_iter().collect()), ("chat", marked)] {

@@ -12,7 +12,7 @@ fn change(name: &str, number: u32, change: MembershipChange) -> Command {
 }
 
 fn leave(name: &str, number: u32) -> Command {
-    change(name, number, MembershipChange::Leave)
+    change(name, number, MembershipChange::Leave { locked_out: Vec::new() })
 }
 
 fn disband(name: &str, keep_ms: Option<u64>) -> Command {
@@ -68,6 +68,18 @@ fn successor_may_write_and_sees_the_most() {
         (10..).zip([("ann", "zoe"), ("zoe", "dan"), ("dan", "bob"), ("bob", "cy")])
     {
         shard.ok(leave(leaving, number));
+        assert_eq!(shard.managers(), [successor]);
+    }
+}
+
+#[test]
+fn erasure_prefers_any_member_to_one_who_is_locked_out() {
+    let mut shard = Shard::of_members(&["bob", "cy"]);
+    shard.ok(grant("ann", 1, "cy", read_only(), None));
+    for (number, (erased, successor)) in (10..).zip([("ann", "cy"), ("cy", "bob")]) {
+        let step = erase(shard.info().life, erased, number);
+        let alias = Some(UserId::generate_alias());
+        shard.ok(Command::Erase(Erase { alias, locked_out: vec![user("bob")], ..step }));
         assert_eq!(shard.managers(), [successor]);
     }
 }

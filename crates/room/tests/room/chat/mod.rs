@@ -303,6 +303,7 @@ fn erase(life: LifeId, name: &str, number: u32) -> Erase {
         is_last: true,
         alias: None,
         meta: None,
+        locked_out: Vec::new(),
     }
 }
 

@@ -50,7 +50,13 @@ impl Shard {
         import(Step::CatchUp {
             life,
             replace: true,
-            removals: CatchUp { redactions: Vec::new(), replaced, keeps_grants: true, settings_revision },
+            removals: CatchUp {
+                redactions: Vec::new(),
+                replaced,
+                keeps_grants: true,
+                settings_revision,
+                has_lost_manager: false,
+            },
         })
     }
 }

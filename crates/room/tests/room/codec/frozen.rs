@@ -446,11 +446,15 @@ fn membership_and_erasure_with_an_alias_keep_their_bytes() {
         is_last: true,
         alias: "b".parse().ok(),
         meta: Some("{}".into()),
+        locked_out: vec![user()],
     };
     let disband = MembershipChange::Disband { webhooks: vec!["w".parse().unwrap()], keep_ms: Some(9) };
     let (life, seed) = (hex(&LifeId::NONE.to_bytes()), hex(&seed.0));
     let cases = [
-        (membership(MembershipChange::Leave), format!("2b 0172 0161 {seed} 01")),
+        (
+            membership(MembershipChange::Leave { locked_out: vec![user()] }),
+            format!("2b 0172 0161 {seed} 01 000000010161"),
+        ),
         (
             membership(MembershipChange::Return { life: LifeId::NONE, by: user() }),
             format!("2b 0172 0161 {seed} 02 {life} 0161"),
@@ -458,7 +462,10 @@ fn membership_and_erasure_with_an_alias_keep_their_bytes() {
         (membership(disband), format!("2b 0172 0161 {seed} 03 000000010177 010000000000000009")),
         (
             Command::Erase(erase),
-            format!("2a 0172 {life} 0161 {} {seed} 01 010162 0100000000000000027b7d", "00".repeat(12)),
+            format!(
+                "2a 0172 {life} 0161 {} {seed} 01 010162 0100000000000000027b7d 000000010161",
+                "00".repeat(12)
+            ),
         ),
     ];
     for (command, expected) in cases {

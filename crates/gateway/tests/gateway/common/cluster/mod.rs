@@ -430,6 +430,7 @@ impl Cluster {
             is_last: true,
             alias: None,
             meta: None,
+            locked_out: Vec::new(),
         };
         let mut outcome = self.apply(shard, Command::Erase(erase));
         while let Outcome::PartlyErased { rest, .. } = outcome {
