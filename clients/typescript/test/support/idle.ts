@@ -2,6 +2,7 @@
  * Runs before each test file: ends every test with the check that its clients stop writing once nobody uses them.
  * It counts rounds, not time, so a slow machine cannot fail it.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, TestRunner, vi } from "vitest";
 import { Connection } from "../../src/connection/connection.js";
 
@@ -10,6 +11,8 @@ const WRITES = new Set(["publish", "edit", "redact", "create", "describe", "noti
 const ROUNDS_MAX = 20;
 /** With a paused clock. Longer than the usual pause between two read marks. */
 const ROUND_MS = 5_000;
+/** Ends a round whose requests a scripted or frozen node never answers. */
+const UNANSWERED_MS = 3_000;
 
 const connections = new Set<Connection>();
 const pending = new Set<Promise<unknown>>();
@@ -36,8 +39,9 @@ async function passRound(online: readonly Connection[]): Promise<void> {
   if (vi.isFakeTimers()) {
     await vi.advanceTimersByTimeAsync(ROUND_MS);
   } else {
-    await Promise.allSettled(online.map((connection) => connection.request("heartbeat", { rooms: {} })));
-    await Promise.all(pending);
+    const heartbeats = Promise.allSettled(online.map((connection) => connection.request("heartbeat", { rooms: {} })));
+    // Some tests replace the global `setTimeout`.
+    await Promise.race([heartbeats.then(() => Promise.all(pending)), sleep(UNANSWERED_MS, undefined, { ref: false })]);
   }
 }
 
