@@ -66,7 +66,7 @@ test("an operator who may not see rows can sign in again", async () => {
   await page.getByRole("table", { name: "last" }).getByText("buy milk").waitFor();
 });
 
-test("a viewer undeletes no room, even on loopback", async () => {
+test("an operator undeletes no room, even on loopback", async () => {
   const admin = sign({ sub: "root", cluster_role: "admin", scopes: [{ rooms: "*", actions: ["publish", "create", "delete"] }] });
   const headers = { Authorization: `Bearer ${admin}`, "Roomkeeper-Admin": "1", "Content-Type": "application/json" };
   const requests = [
@@ -80,7 +80,7 @@ test("a viewer undeletes no room, even on loopback", async () => {
   }
 
   const page = await open(`${adminUrl(node.url)}/#/deleted`);
-  await signIn(page, withRole("viewer"));
+  await signIn(page, withRole("operator"));
   const undelete = async () => {
     await page.getByRole("button", { name: "Undelete …" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Undelete" }).click();

@@ -1,10 +1,10 @@
 //! The routes for direct conversations and for leaving. The crate `room` tests their rules.
 
 use http::{Method, StatusCode};
-use roomkeeper_auth::Subject;
+use roomkeeper_auth::{SigningKey, Subject};
 use serde_json::{Value, json};
 
-use super::{master, nodes, rest, scope, token};
+use super::{EVERYTHING, KEY, master, nodes, now, rest, scope, token};
 use crate::common::{Rest, Served, uuid};
 
 fn backend(node: &Served) -> Rest {
@@ -152,11 +152,14 @@ async fn locked_out_member_is_passed_over_as_a_successor() {
 async fn import_of_a_deleted_room_hands_over_if_its_manager_has_left_since() {
     let (_cluster, owner, _other) = nodes().await;
     backend(&owner).send(Method::PUT, "/v1/rooms/group:1", GROUP).await;
-    let export = backend(&owner).get("/v1/rooms/group:1/export").await.body;
+    let claims = json!({ "sub": "root", "exp": now() + 600, "cluster_role": "admin", "scopes": scope("*", &EVERYTHING) });
+    let claims = serde_json::from_value(claims).unwrap();
+    let admin =
+        rest(&owner, Some(&SigningKey::read(KEY).unwrap().sign(&"k".parse().unwrap(), &claims).unwrap()));
+    let export = admin.get("/v1/rooms/group:1/export").await.body;
     backend(&owner).delete("/v1/users/ann/rooms/group:1").await;
     assert!(backend(&owner).delete("/v1/rooms/group:1").await.status.is_success());
-    let import =
-        backend(&owner).send(Method::POST, "/v1/rooms/group:1/import", export.as_str().unwrap()).await;
+    let import = admin.send(Method::POST, "/v1/rooms/group:1/import", export.as_str().unwrap()).await;
     assert!(import.status.is_success(), "{import:?}");
     assert_eq!(members_of(&owner, "group:1").await, ["ben", "cy"]);
     assert_eq!(managers_of(&owner, "group:1").await, ["ben"]);
