@@ -283,7 +283,7 @@ impl Batch {
 pub(crate) struct Removals {
     targets: HashSet<MessageId>,
     /// Erasures are rare, so they count as removing everything.
-    has_erasure: bool,
+    pub(super) has_erasure: bool,
 }
 
 impl Removals {

@@ -70,6 +70,8 @@ struct State {
     bytes: usize,
     /// Every message below it is committed and applied here.
     next: Offset,
+    /// The offset behind the last erasure. Batches below it may have the erased user's name, which live subscribers need.
+    erased_until: Offset,
     /// The room was deleted: nothing more comes.
     ended: bool,
     /// By [`EventKind`].
@@ -119,9 +121,16 @@ impl Feed {
         }
     }
 
-    /// What there is at `position`.
-    pub(crate) fn at(&self, position: Offset) -> Step {
+    pub(super) fn erased_until(&self) -> Offset {
+        self.state.lock().erased_until
+    }
+
+    /// What there is at `position`, for a subscriber that must read the log below `log_until`.
+    pub(crate) fn at(&self, position: Offset, log_until: Offset) -> Step {
         let state = self.state.lock();
+        if position < log_until && !state.ended {
+            return Step::Log(Offset(log_until.get() - 1));
+        }
         let has_begun = |kept: &Kept| kept.batch.first() <= position;
         // Most subscribers are at the end, and each step of a search would miss the processor's cache.
         let behind = match state.batches.back().is_some_and(has_begun) {
@@ -176,6 +185,9 @@ impl Feed {
         state.grants.note(&batch);
         state.next = state.next.max(batch.last().next());
         let removals = batch.removals();
+        if removals.as_ref().is_some_and(|it| it.has_erasure) {
+            state.erased_until = batch.last().next();
+        }
         state.bytes += batch.bytes();
         state.batches.push_back(Kept { batch, at: Instant::now() });
         // Only the log is free of redacted content.

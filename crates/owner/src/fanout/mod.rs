@@ -156,7 +156,16 @@ impl Hub {
         self.counts.subscriptions.inc();
         drop(feeds);
         let retention_changes = feed.retention_changes.load(Ordering::Acquire);
-        Subscriber { hub: self.clone(), feed, id, retention_changes, grant: None, stands_for: None }
+        let log_until = feed.erased_until();
+        Subscriber {
+            hub: self.clone(),
+            feed,
+            id,
+            retention_changes,
+            log_until,
+            grant: None,
+            stands_for: None,
+        }
     }
 
     fn unsubscribe(&self, feed: &Feed, id: u64) {
@@ -333,6 +342,8 @@ pub struct Subscriber {
     id: u64,
     /// The feed's count when it subscribed.
     retention_changes: u64,
+    /// The end of the erasures from before it subscribed. Only the log has their aliases.
+    log_until: Offset,
     grant: Option<Arc<GrantWatch>>,
     /// If it is a mirror, the subscribers at that mirror's node.
     stands_for: Option<u64>,
@@ -351,7 +362,7 @@ impl Subscriber {
 
     /// What there is at `position`.
     pub fn at(&self, position: Offset) -> Step {
-        self.feed.at(position)
+        self.feed.at(position, self.log_until)
     }
 
     /// Whether the feed's batches reach up to before this offset.

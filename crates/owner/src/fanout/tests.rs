@@ -331,3 +331,17 @@ async fn feed_drops_a_part_when_it_or_its_stream_is_redacted() {
         assert_eq!(batch_at(&subscriber, 2).is_some(), is_kept);
     }
 }
+
+#[tokio::test]
+async fn subscriber_that_follows_an_erasure_reads_the_revocation_from_the_log() {
+    let hub = Hub::new();
+    let (live, _ready, _waiter) = subscribe(&hub);
+    for (offset, kind) in [(2, ItemKind::Revocation), (3, ItemKind::Erasure)] {
+        let attributes = Attributes::of_user(kind, "ann".parse().unwrap(), roomkeeper_types::Actions::NONE);
+        let item = Item { payload: Payload::with(&attributes, Payload::withheld()), ..item(offset, 8) };
+        apply(&hub, vec![Effect::Appended { room: room(), life: LIFE, items: [item].into_iter().collect() }]);
+    }
+    let (late, _ready, _waiter) = subscribe(&hub);
+    assert!(batch_at(&live, 2).is_some());
+    assert!(matches!(late.at(Offset(2)), Step::Log(Offset(3))));
+}
