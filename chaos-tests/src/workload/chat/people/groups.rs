@@ -65,7 +65,10 @@ impl Group {
     }
 
     async fn erase(&self, user: &UserId) -> Result<()> {
-        let (path, body) = (format!("/v1/erasures/~{user}"), json!({ "delete_empty_groups": true }));
+        let (path, body) = (
+            format!("/v1/erasures/~{user}"),
+            json!({ "revoke_for_ms": 3_600_000, "delete_empty_groups": true }),
+        );
         self.site.call(Caller::Operator, Method::POST, &path, Some(body)).await.map(drop)
     }
 
