@@ -266,7 +266,6 @@ export const OPERATIONS: Record<string, Operation> = {
       const { model, system } = context;
       model.restoreCluster(pickBackup(model, age));
       await system.restoreCluster(pickBackup(model, age));
-      system.hasRestoredBlocks = model.backups.some(({ cluster }) => cluster.blocks.size > 0);
       if (system.hasApp && model.hasErasures) await purgeAll(context);
     },
   }),

@@ -71,13 +71,7 @@ function compareLine(model: Model, system: System, user: User, isExempt: boolean
 }
 
 /** The operator reads it as the user's grant shows it, whatever token the user's device has. */
-export function checkSummary(model: Model, system: System, user: User, reader: User | "operator" = user): Promise<void> {
-  const compare = (): Promise<void> => compareSummary(model, system, user, reader);
-  // The block lists that a restore has changed reach the other shards after the start, and no reply tells when.
-  return system.hasRestoredBlocks ? system.until(compare) : compare();
-}
-
-async function compareSummary(model: Model, system: System, user: User, reader: User | "operator"): Promise<void> {
+export async function checkSummary(model: Model, system: System, user: User, reader: User | "operator" = user): Promise<void> {
   const isExempt = reader === user && model.devices[user].isExempt;
   const { body } = await system.send<{ value?: Summary }>(reader, "GET", reader === user ? SUMMARY : `${SUMMARY}?user=${user}`);
   const { value } = body;

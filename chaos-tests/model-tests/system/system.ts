@@ -88,8 +88,6 @@ export class System {
   worker: Worker | undefined;
   /** The number of the current step. */
   step = 0;
-  /** Whether the cluster was restored from a place whose backups have block lists. */
-  hasRestoredBlocks = false;
   /** The users whose next token has `manage`. */
   readonly exempt = new Set<User>();
   /** The id and the offset of each text that `history` has returned, and the id of its last result's newest item of each `kind`. */

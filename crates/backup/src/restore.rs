@@ -14,8 +14,8 @@ use roomkeeper_meta::{
     read_records, refound,
 };
 use roomkeeper_room::offline::OfflineShard;
-use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::restore::split::{Distributed, Row, Split};
+use roomkeeper_room::restore::{RestoreTag, copy_block_lists};
 use roomkeeper_room::{ReadOnlyFence, RowsError, Write};
 use roomkeeper_storage::{Error as StorageError, Extent};
 use roomkeeper_types::{ClusterId, Epoch, LogIndex, LogPosition, ShardCount, ShardId, Timestamp};
@@ -215,6 +215,16 @@ impl Repository {
             };
             blocking(move || remove().map_err(Error::restore)).await?;
         }
+
+        let restored = shards.clone();
+        let copy_blocks =
+            move || {
+                let offline = founded.shards.iter().zip(&restored).map(|(shard, (rows, _, at))| {
+                    OfflineShard { rows, write: write_rows, shard, shards: founded.shards, at: *at, now }
+                });
+                copy_block_lists(&Vec::from_iter(offline)).map_err(Error::restore)
+            };
+        blocking(copy_blocks).await?;
 
         let founder = Member { replica: FOUNDER_META, node: FOUNDER };
         for (rows, member, at) in shards.into_iter().chain([(meta, founder, manifest.meta.at)]) {

@@ -10,17 +10,17 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::join_all;
 use roomkeeper_protocol::Error;
-use roomkeeper_room::{BlockCopy, Blocks, Command, Effect, RowsError, blocker_of, read};
+use roomkeeper_room::read::BlockDelivery;
+use roomkeeper_room::{BlockCopy, Blocks, Command, Effect};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::list::StoredList;
 use super::migration::migrate;
 use super::submit;
-use crate::host::{Owned, Owner, Route, View};
+use crate::host::{Owned, Owner, Route};
 use crate::rooms::Rooms;
 
 /// Between two checks whether this node owns a shard, and before a failed step is repeated.
@@ -29,9 +29,6 @@ const RETRY: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(20);
 /// How long a delivery waits for a node.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most changes of one delivery. It also ends once its copies have this many bytes.
-const PAGE_CHANGES: usize = 1_000;
-const PAGE_BYTES: usize = 256 << 10;
 
 impl Rooms {
     /// Copies the block lists of the shards that this node owns, for as long as it runs.
@@ -77,13 +74,6 @@ struct Copier<'a> {
     changed: &'a Notify,
 }
 
-/// Some pending changes, and the lists that they concern.
-#[derive(Default)]
-struct Page {
-    versions: Vec<u64>,
-    copies: Vec<BlockCopy>,
-}
-
 impl Copier<'_> {
     async fn run(&self) -> Result<!, Error> {
         let migrating = migrate(self.rooms, self.owned, self.changed);
@@ -96,7 +86,8 @@ impl Copier<'_> {
         let mut has_missed = false;
         loop {
             let view = self.owned.view();
-            let Page { versions, copies } = self.rooms.read_rows(move || Page::read(&view, sent)).await?;
+            let BlockDelivery { versions, copies } =
+                self.rooms.read_rows(move || BlockDelivery::read(&view, sent)).await?;
             let Some(&newest) = versions.last() else {
                 tokio::select! {
                     () = self.changed.notified() => {}
@@ -155,30 +146,5 @@ impl Copier<'_> {
             }
         }
         is_complete
-    }
-}
-
-impl Page {
-    /// Reads the oldest changes above a version. Each copy has the present list, which may be newer than its change.
-    fn read(rows: &View, after: u64) -> Result<Self, RowsError> {
-        let mut versions = Vec::new();
-        let mut copies = BTreeMap::<_, BlockCopy>::new();
-        let mut bytes = 0;
-        for change in read::block_changes(rows, after, PAGE_CHANGES)? {
-            versions.push(change.version);
-            if let Some(copy) = copies.get_mut(&change.room) {
-                copy.version = change.version;
-            } else if let Some(user) = blocker_of(&change.room) {
-                let list =
-                    StoredList::read(rows, &change.room)?.iter().flat_map(|list| &list.users).collect();
-                let copy = BlockCopy { user, version: change.version, list };
-                bytes += copy.encoded_len();
-                copies.insert(change.room, copy);
-            }
-            if bytes >= PAGE_BYTES {
-                break;
-            }
-        }
-        Ok(Self { versions, copies: copies.into_values().collect() })
     }
 }

@@ -1,8 +1,7 @@
-//! Users' block lists. `list` reads one from its room, `copier` brings its changes to every shard, and `migration` finds those from
-//! before format 8. The crate `room` applies the copies.
+//! Users' block lists. `copier` brings their changes to every shard, and `migration` finds those from before format 8. The crate `room`
+//! reads the lists, and applies the copies.
 
 mod copier;
-mod list;
 mod migration;
 
 use futures::future::join_all;
@@ -10,8 +9,6 @@ use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::{BlockCopy, Blocks, Command, Outcome};
 use roomkeeper_types::ShardId;
 use tokio::sync::oneshot;
-
-pub(crate) use list::StoredList;
 
 use crate::errors;
 use crate::host::{Completion, Owned, Route};

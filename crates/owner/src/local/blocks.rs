@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Command, Create, Error, ErrorCode, Publish, SizeLimit, validate};
+use roomkeeper_room::read::StoredList;
 use roomkeeper_room::{Act, read};
 use roomkeeper_types::{Attributes, MessageId, UserId};
 use tokio::time::{Instant, sleep};
 
 use super::{LocalRoom, publish_of};
-use crate::blocks::StoredList;
 
 /// How long a change of a list waits for all shards to have it.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,5 +1,6 @@
 //! Reading rooms from a view of the rows.
 
+mod block_list;
 mod blocks;
 mod conversation;
 mod current;
@@ -24,6 +25,7 @@ use roomkeeper_types::{
     Life, LifeId, MessageId, Offset, RoomName, SMALL_ROOM_GRANTS, ShardId, Timestamp, Via,
 };
 
+pub use block_list::{BlockDelivery, StoredList};
 pub use blocks::{
     BlockChange, are_blocks_migrated, block_changes, block_room, blocked, blocker_of, newest_block_change,
 };

@@ -172,7 +172,7 @@ fn put_block_list<R: Rows>(
     })
 }
 
-/// Makes a change, and has the shard's first owner copy the list to all shards.
+/// Makes a change, and leaves it pending for [`copy_block_lists`](super::copy_block_lists).
 fn change_block_list<R: Rows>(
     shard: &OfflineShard<'_, R>,
     room: &RoomName,

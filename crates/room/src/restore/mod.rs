@@ -4,8 +4,9 @@
 //! new one none of them takes the new messages for the ones it has. Each room's lineage tells them how much is still true.
 //!
 //! If the restore adds shards, [`split`] first distributes the rows. Before the shard has a log, [`offline`] applies commands to it, and
-//! [`later_tombstones`] repeats the removals that followed the backup.
+//! [`later_tombstones`] repeats the removals that followed the backup. Last, [`copy_block_lists`] makes the shards agree on blocks.
 
+mod blocks;
 mod later_settings;
 pub mod later_tombstones;
 pub mod offline;
@@ -13,6 +14,8 @@ pub mod split;
 
 use bytes::Bytes;
 use roomkeeper_types::{Ancestor, ClusterId, LifeId, ShardCount, ShardId};
+
+pub use blocks::copy_block_lists;
 
 use crate::entry::wire::Reader;
 use crate::row::{NameRow, RoomRow, decode_uploads, encode_uploads};

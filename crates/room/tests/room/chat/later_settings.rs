@@ -2,6 +2,7 @@
 
 use roomkeeper_room::later_tombstones::LaterTombstones;
 use roomkeeper_room::offline::OfflineShard;
+use roomkeeper_room::restore::copy_block_lists;
 use roomkeeper_room::{Authority, Describe, Restrict, SetOptions, tombstones, trash};
 use roomkeeper_types::OptionsChange;
 
@@ -13,6 +14,20 @@ use super::*;
 
 const LATER: Timestamp = Timestamp(1_000_000);
 
+fn offline(rows: &SharedRows, index: u64) -> OfflineShard<'_, SharedRows> {
+    OfflineShard {
+        rows,
+        write: |rows, writes| {
+            rows.0.borrow_mut().apply_writes(writes);
+            Ok(())
+        },
+        shard: ShardId(0),
+        shards: ShardCount::new(1).unwrap(),
+        at: LogPosition { epoch: Epoch(1), index: LogIndex(index) },
+        now: Timestamp(index),
+    }
+}
+
 impl Shard {
     /// Repeats what newer rows record, as a restore does.
     pub(super) fn catch_up_with(&mut self, newer: &MemRows) {
@@ -20,17 +35,7 @@ impl Shard {
         later.add(newer, &self.rows).unwrap();
         let rows = SharedRows(std::cell::RefCell::new(self.rows.clone()));
         self.index += 99;
-        let offline = OfflineShard {
-            rows: &rows,
-            write: |rows, writes| {
-                rows.0.borrow_mut().apply_writes(writes);
-                Ok(())
-            },
-            shard: ShardId(0),
-            shards: ShardCount::new(1).unwrap(),
-            at: LogPosition { epoch: Epoch(1), index: LogIndex(self.index) },
-            now: Timestamp(self.index),
-        };
+        let offline = offline(&rows, self.index);
         later.apply_settings(&offline, false).unwrap();
         later.apply(&offline, |_, _| bytes::Bytes::new()).unwrap();
         self.rows = rows.0.into_inner();
@@ -130,6 +135,24 @@ fn block_lists_are_the_newest_even_if_the_backup_lacks_their_rooms() {
         });
         let expected = [("~ann:blocks", "eve"), ("~bob:blocks", "kim"), ("~cy:blocks", "lee")];
         assert_eq!(Vec::from_iter(lists), expected.map(|(room, text)| (room, vec![json(text)])));
+    }
+}
+
+#[test]
+fn every_shard_has_the_block_lists_before_it_starts() {
+    for rules in [Rules::Format7, Rules::Format8] {
+        let mut source = Shard { rules, ..Shard::default() };
+        let mut list = say("ann", 1, "");
+        let Command::Publish(Publish { messages, .. }) = &mut list else { unreachable!() };
+        messages[0].payload = Payload { kind: PayloadKind::Json, bytes: r#"{"users":["eve"]}"#.into() };
+        source.run(&[in_room("~ann:blocks", create(RoomOptions::default())), in_room("~ann:blocks", list)]);
+
+        let shards = [MemRows::default(), source.rows].map(|rows| SharedRows(rows.into()));
+        copy_block_lists(&shards.each_ref().map(|rows| offline(rows, source.index))).unwrap();
+        for rows in &shards {
+            assert!(read::blocked(rows, &user("ann")).unwrap().contains(&user("eve")), "{rules:?}");
+            assert_eq!(read::block_changes(rows, 0, 9).unwrap(), []);
+        }
     }
 }
 
