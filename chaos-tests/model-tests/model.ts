@@ -467,9 +467,10 @@ export class Model {
       Object.assign(room, { grants, restrictions, settings, title, hasReceipts });
       return;
     }
-    // What the backups' place knows applies even if this cluster has granted more since.
+    // What the backups' place knows applies too, unless this cluster has changed that grant since.
     const recorded = newer.flatMap(({ revocations }) => revocations).toSorted((one, other) => one.time - other.time);
-    for (const user of room.grants.keys()) this.#narrowGrant(user, recorded);
+    const latest = recorded.filter(({ user, time }) => time >= (this.#lastChange(user)?.time ?? 0));
+    for (const user of room.grants.keys()) this.#narrowGrant(user, latest);
     for (const user of room.grants.keys()) this.#narrowGrant(user);
   }
 

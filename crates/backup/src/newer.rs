@@ -89,7 +89,7 @@ impl Repository {
         }
         let find = move |rows: &Shard| {
             let revoked = later.revocations(rows, &room)?.into_iter();
-            let revoked = revoked.map(|(user, it)| Grant { user, actions: it.actions, since: it.since });
+            let revoked = revoked.map(|(user, latest)| Grant::of_tombstone(user, latest));
             Ok(AsOf { redactions: later.redactions(rows, &room)?, revocations: revoked.collect(), ..as_of })
         };
         shard.read(find).await

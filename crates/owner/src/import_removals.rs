@@ -136,7 +136,7 @@ impl<'a> Removals<'a> {
             match self.filter.pass(record).map_err(refusal)? {
                 None => self.has_lost_manager |= is_manager,
                 Some(Record::Grant { user, actions, since }) if self.keeps_grants && !actions.is_empty() => {
-                    if self.saved.insert(user.clone(), (line, Grant { user, actions, since })).is_some() {
+                    if self.saved.insert(user.clone(), (line, Grant::new(user, actions, since))).is_some() {
                         return Err(Error::bad_request(format!("line {line}: the user has a grant already")));
                     }
                     if self.saved.len() > GRANTS_MAX as usize {
@@ -203,18 +203,7 @@ impl<'a> Removals<'a> {
         let managers = grants.values().filter(|(_, grant)| grant.actions.has(Action::Manage));
         let managers: Vec<_> = managers.map(|(_, grant)| grant.user.clone()).collect();
         let users: Vec<_> = grants.keys().cloned().collect();
-        let mut revocations = if current.is_none() { self.revocations.clone() } else { Vec::new() };
-        let mut has_current = false;
-        for original in &self.originals {
-            // The current grants include their room's revocations.
-            if original.is_granted && !std::mem::replace(&mut has_current, true) {
-                continue;
-            }
-            for users in users.chunks(PAGE_MAX) {
-                revocations.extend(self.ask_again(original, Question::Revoked(users.to_vec())).await?.grants);
-            }
-        }
-        for latest in revocations {
+        for latest in self.revocations_of(&users, current.is_some()).await? {
             grants.entry(latest.user).and_modify(|(_, grant)| {
                 (grant.actions, grant.since) =
                     narrow_grant((grant.actions, grant.since), (latest.actions, latest.since), self.log());
@@ -231,8 +220,32 @@ impl<'a> Removals<'a> {
         catch_up.has_lost_manager = has_lost_manager && self.import.rooms.host.is_upgrade_finished();
         Ok(grants
             .into_values()
-            .map(|(line, Grant { user, actions, since })| (line, Record::Grant { user, actions, since }))
+            .map(|(line, Grant { user, actions, since, .. })| (line, Record::Grant { user, actions, since }))
             .collect())
+    }
+
+    /// The latest grants of those of these users who have lost actions, as the originals and the export know them.
+    async fn revocations_of(&self, users: &[UserId], has_current_grants: bool) -> Result<Vec<Grant>, Error> {
+        let of_export = self.revocations.iter().filter(|_| !has_current_grants);
+        let mut of_export: BTreeMap<_, _> = of_export.map(|grant| (&grant.user, grant)).collect();
+        // The current grants include their room's revocations.
+        let source_of_grants = self.originals.iter().position(|original| original.is_granted);
+        let mut revocations = Vec::new();
+        for (_, original) in self.originals.iter().enumerate().filter(|(at, _)| Some(*at) != source_of_grants)
+        {
+            for users in users.chunks(PAGE_MAX) {
+                for latest in self.ask_again(original, Question::Revoked(users.to_vec())).await?.grants {
+                    // The user may have been granted again after the removal that the export names.
+                    if original.name == self.exported
+                        && of_export.get(&latest.user).is_some_and(|named| named.recorded < latest.recorded)
+                    {
+                        of_export.remove(&latest.user);
+                    }
+                    revocations.push(latest);
+                }
+            }
+        }
+        Ok(of_export.into_values().cloned().chain(revocations).collect())
     }
 
     /// The original whose description, settings and restrictions replace the export's.

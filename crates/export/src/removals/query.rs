@@ -108,6 +108,23 @@ pub struct Grant {
     /// What the user may read of the room's past.
     #[serde(flatten)]
     pub since: GrantStart,
+    /// When its tombstone was written. `None`: it is from the room itself, or from a node before format 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recorded: Option<Timestamp>,
+}
+
+impl Grant {
+    /// A grant that a room or its export has.
+    #[must_use]
+    pub fn new(user: UserId, actions: Actions, since: GrantStart) -> Self {
+        Self { user, actions, since, recorded: None }
+    }
+
+    /// The latest grant of a user who has lost actions.
+    #[must_use]
+    pub fn of_tombstone(user: UserId, tombstone: Tombstone) -> Self {
+        Self { recorded: Some(tombstone.time()), ..Self::new(user, tombstone.actions, tombstone.since) }
+    }
 }
 
 impl Query {
@@ -141,7 +158,7 @@ impl Query {
             (Question::Grants(after), Some(original)) => {
                 answer.described = Some(read::describe(rows, original)?);
                 for (user, grant) in read::grants(rows, original.life, after.as_ref(), PAGE_MAX)? {
-                    answer.grants.push(Grant { user, actions: grant.actions, since: grant.since });
+                    answer.grants.push(Grant::new(user, grant.actions, grant.since));
                 }
             }
             (Question::Redacted(probes), _) => {
@@ -157,8 +174,8 @@ impl Query {
             }
             (Question::Revoked(users), _) => {
                 for user in users {
-                    if let Some(Tombstone { actions, since, .. }) = tombstone(Removed::Grant(user))? {
-                        answer.grants.push(Grant { user: user.clone(), actions, since });
+                    if let Some(latest) = tombstone(Removed::Grant(user))? {
+                        answer.grants.push(Grant::of_tombstone(user.clone(), latest));
                     }
                 }
             }

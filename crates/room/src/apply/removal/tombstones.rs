@@ -90,6 +90,12 @@ impl Tombstone {
         rows.get(&key)?.map(|value| Self::decode(&key, &value)).transpose()
     }
 
+    /// When it was last written.
+    #[must_use]
+    pub fn time(&self) -> Timestamp {
+        Timestamp(self.expires.millis().saturating_sub(TOMBSTONE_MS))
+    }
+
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
         row::read(key, value, V3, |version, row| {
             let (expires, actions) = (row.time()?, row.actions()?);
