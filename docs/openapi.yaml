@@ -218,7 +218,7 @@ paths:
         - {name: replace, in: query, description: Delete an existing room once the import is complete., schema: {type: boolean, default: false}}
         - name: grants
           in: query
-          description: The grants of the exported room today, or those in the export. The default is `saved` for a copy under a new name, and otherwise `current`.
+          description: The grants of the exported room today, or those in the export. The default is `saved` for a copy under a new name or a file from another system, and otherwise `current`.
           schema: {type: string, enum: [current, saved]}
       requestBody:
         required: true

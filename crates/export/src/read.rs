@@ -145,6 +145,12 @@ impl Reader {
         self.as_of.as_ref()
     }
 
+    /// Whether the file is from another system: no release writes such a header.
+    #[must_use]
+    pub fn is_generated(&self) -> bool {
+        self.is_generated
+    }
+
     /// The first line so far whose message is older than the one before it. Only a file that a release may have written is read past it.
     #[must_use]
     pub fn unsorted_line(&self) -> Option<usize> {

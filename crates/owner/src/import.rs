@@ -39,7 +39,7 @@ pub struct Import {
     pub room: RoomName,
     /// Whether it replaces a room of that name.
     pub replace: bool,
-    /// `None`: the saved grants for a copy under a new name, and otherwise the current ones.
+    /// `None`: the saved grants for a copy under a new name or a file from another system, and otherwise the current ones.
     pub grants: Option<GrantSource>,
     /// Whether the room returns from the trash. Then it keeps its retention, because no other copy has what a new one would trim.
     pub is_undelete: bool,

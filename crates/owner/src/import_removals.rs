@@ -70,8 +70,8 @@ pub(crate) struct Removals<'a> {
 impl<'a> Removals<'a> {
     pub(crate) async fn open(import: &'a Import, reader: &Reader, header: &Header) -> Result<Self, Error> {
         let exported = reader.room().unwrap_or(&import.room).clone();
-        let takes_place = import.replace || import.room == exported;
-        let wants_current = import.grants.map_or(takes_place, |grants| grants == GrantSource::Current);
+        let is_restore = (import.replace || import.room == exported) && !reader.is_generated();
+        let wants_current = import.grants.map_or(is_restore, |grants| grants == GrantSource::Current);
         let copy = (import.replace && import.room != exported).then(|| import.room.clone());
         let mut removals = Self {
             import,

@@ -313,6 +313,23 @@ async fn restore_keeps_the_current_settings_unless_it_is_asked_for_the_saved_one
 }
 
 #[tokio::test(start_paused = true)]
+async fn file_from_another_system_decides_the_members_of_the_room_that_it_replaces() {
+    let (_cluster, first, second) = two_nodes().await;
+    let options = json!({ "presence": true, "proofs": false, "access": "granted" });
+    let header = json!({ "version": 2, "room": "team", "created": 1_767_258_000_000_u64, "first": 1, "next": 1, "options": options });
+    for member in ["eve", "cy"] {
+        let grant = json!({ "grant": { "user": member, "actions": ["history"], "since": 1 } });
+        let file =
+            format!("{}\n{grant}\n{}\n", json!({ "export": header }), json!({ "end": { "records": 1 } }));
+        let answer = second.rest().send(Method::POST, "/v1/rooms/team/import?replace=true", &file).await;
+        assert!(answer.status.is_success(), "{answer:?}");
+        let stored = export(&first, "team").await;
+        let lines = stored.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        assert_eq!(Vec::from_iter(lines.filter(|line| line.get("grant").is_some())), [grant]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn page_counts_reactions_and_unread_replies_for_its_reader() {
     let (_cluster, first, second) = two_nodes().await;
     let mut ann = create_team(&first).await;

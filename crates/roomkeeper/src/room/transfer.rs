@@ -51,7 +51,7 @@ pub(super) struct ImportArgs {
     /// Delete an existing room of this name, once the import is complete
     #[arg(long)]
     replace: bool,
-    /// The grants that the room gets [default: saved for a copy under a new name, otherwise current]
+    /// The grants that the room gets [default: saved for a copy under a new name or a file from another system, otherwise current]
     #[arg(long, value_name = "WHICH")]
     grants: Option<Grants>,
 }
