@@ -37,7 +37,7 @@ async function startNodes() {
   writeFileSync(join(folder, "getent"), '#!/bin/sh\n[ -n "$RESOLVED" ] && echo "$RESOLVED STREAM name"', { mode: 0o755 });
   const dns = [`PATH=${folder}:${process.env.PATH}`, "POD_HOST=own.test", `RESOLVED=${OWN}`];
   const files = [`PEERS_FILE=${folder}/peers`, `REVISION_FILE=${folder}/revision`];
-  const env = [`PROBE_PORT=${port}`, `POD_IP=${OWN}`, "LOOKED_UP_PEERS=", "REPLICAS=3", ...files, ...dns];
+  const env = [`PROBE_PORT=${port}`, `POD_IP=${OWN}`, "REPLICAS=3", ...files, ...dns];
   const [check] = (await specOf("Job")).template.spec.containers;
   const [node] = (await specOf("StatefulSet")).template.spec.containers;
   return {
@@ -49,7 +49,7 @@ async function startNodes() {
 
 test.each(FAULTS)("a rollout neither begins nor continues while a node is %s", async (fault) => {
   const { faults, hook, probe } = await startNodes();
-  const guards = [() => hook(`PEERS=${HOSTS}`), () => hook(`LOOKED_UP_PEERS=${HOSTS}`), () => probe("POD_REVISION=new")];
+  const guards = [() => hook(`PEERS=${HOSTS}`), () => probe("POD_REVISION=new")];
   await probe("POD_REVISION=old");
   faults.set(DOWN, fault);
   await Promise.all(guards.map((guard) => expect(guard()).rejects.toThrow(`${DOWN} is down or not ready`)));

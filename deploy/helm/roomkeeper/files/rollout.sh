@@ -53,8 +53,8 @@ started() {
 
 case ${1:-} in
 upgrade)
-    all_ready "${PEERS:-$LOOKED_UP_PEERS}"
-    surplus_drained "${PEERS:-$LOOKED_UP_PEERS}"
+    all_ready "${PEERS:-}"
+    surplus_drained "${PEERS:-}"
     ;;
 started) started ;;
 all-ready) all_ready "$PEERS" ;;

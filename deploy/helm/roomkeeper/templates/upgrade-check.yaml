@@ -1,6 +1,5 @@
 {{- if not .Values.unguardedRollout }}
 {{- $name := include "roomkeeper.name" . }}
-{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 }}
 # Refuses an upgrade while a node is down, or if it would remove a node that is not drained.
 apiVersion: batch/v1
 kind: Job
@@ -29,6 +28,4 @@ spec:
             # The nodes before this upgrade. Argo CD also runs the hook before the installation, when there are none.
             - name: PEERS
               valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: peers, optional: true } }
-            # The chart of release 0.3 has no such ConfigMap.
-            - { name: LOOKED_UP_PEERS, value: {{ include "roomkeeper.peers" (dict "root" . "count" $installed) | quote }} }
 {{- end }}
