@@ -1,7 +1,6 @@
 /** A room on a user's screen. It makes the SDK's calls that the team chat's page makes for one. */
 import type { Room, RoomkeeperError, RoomWindow } from "@roomkeeper/client";
 import { chatLine } from "./backend.js";
-import type { Composer } from "./typing.js";
 
 const PAGE = 100;
 const RETRY_MS = 1_000;
@@ -32,16 +31,13 @@ export class Screen {
     return status === "live" && !hasNewer;
   }
 
-  /** An older SDK ignores the option, and awaits the reply. */
   signalTyping(): void {
     this.#room.signal("typing", { reply: false }).catch(expectTemporary);
   }
 
   /** Returns the message's id. */
-  send({ signalsEnd }: Composer): string {
-    const id = this.#room.send(chatLine());
-    if (signalsEnd) this.#room.signal("idle").catch(expectTemporary);
-    return id;
+  send(): string {
+    return this.#room.send(chatLine());
   }
 
   /** Undefined unless the window shows this message as stored. */

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ChatRoom, Company } from "./company.js";
 import { watchDriver } from "./driver.js";
 import type { Pace } from "./pace.js";
-import { composerOf, signalLeads, typeAndSend } from "./typing.js";
+import { signalLeads, TYPING_INTERVAL_MS, typeAndSend } from "./typing.js";
 import type { User } from "./user.js";
 import { holdsWithin, Random } from "./util.js";
 
@@ -53,13 +53,12 @@ export function everybodyWrites(company: Company, isOver: Pace["isOver"]): Sched
 export async function write(company: Company, schedule: Schedule): Promise<Outcome> {
   for (const user of company.users) user.forgetSightings();
   const written: Written[] = [];
-  const composer = composerOf(company.users[0]!.wire.isCompact);
   const began = performance.now();
   const readDriverPercent = watchDriver();
-  await typeAndSend(schedule, signalLeads(composer.intervalMs), (slot) => {
+  await typeAndSend(schedule, signalLeads(TYPING_INTERVAL_MS), (slot) => {
     const { sender, room } = schedule.turns[slot % schedule.turns.length]!;
     const screen = sender.screens.get(room.name)!;
-    return { signalTyping: () => screen.signalTyping(), send: (dueAt) => written.push({ id: screen.send(composer), sender, room, dueAt }) };
+    return { signalTyping: () => screen.signalTyping(), send: (dueAt) => written.push({ id: screen.send(), sender, room, dueAt }) };
   });
   const driverPercent = readDriverPercent();
   const perSecond = (1_000 * written.length) / (performance.now() - began);

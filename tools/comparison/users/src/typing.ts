@@ -5,19 +5,8 @@ export const TEXT_LENGTH = 80;
 /** 40 words a minute. */
 export const KEYSTROKE_MS = 300;
 export const TYPING_MS = TEXT_LENGTH * KEYSTROKE_MS;
-
-/** How the components announce typing. */
-export interface Composer {
-  /** The shortest time between two signals. */
-  readonly intervalMs: number;
-  /** Whether a further signal follows the message. */
-  readonly signalsEnd: boolean;
-}
-
-/** Mirrors clients/ui/src/composer/typing.tsx, as released with an SDK that asks for the compact forms, or with an older one. */
-export function composerOf(isCompact: boolean): Composer {
-  return isCompact ? { intervalMs: 8_000, signalsEnd: false } : { intervalMs: 2_000, signalsEnd: true };
-}
+/** The shortest time between two signals, as in clients/ui/src/composer/typing.tsx. */
+export const TYPING_INTERVAL_MS = 8_000;
 
 /** A message that somebody is typing. */
 export interface Draft {

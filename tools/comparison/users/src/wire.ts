@@ -33,8 +33,6 @@ export class Wire {
   /** When the last frame passed that did not belong to a heartbeat. */
   activeAt = 0;
   readonly heartbeats: Heartbeats = { frame: "", sentAt: 0, gapMs: 0, sinceCommand: 0, isRepeating: false };
-  /** Whether the SDK's `hello` has asked for the compact forms. */
-  isCompact = false;
   readonly #sockets: Socket[] = [];
   /** The commands without a reply on the newest connection, by id. */
   #pending = new Map<number, string>();
@@ -92,11 +90,10 @@ export class Wire {
   }
 
   #send(frame: string, pending: Map<number, string>): void {
-    const { id, ...fields }: { id?: number; hello?: { features?: string[] } } = JSON.parse(frame);
+    const { id, ...fields }: { id?: number } = JSON.parse(frame);
     const command = Object.keys(fields)[0]!;
     // A command without an id gets no reply.
     if (id !== undefined) pending.set(id, command);
-    if (fields.hello?.features?.includes("compact")) this.isCompact = true;
     if (!ROUTINE.has(command)) this.requests++;
     this.#count(command);
     if (command === "heartbeat") this.#noteHeartbeat(fields);

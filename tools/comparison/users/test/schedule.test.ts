@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parseOptions } from "../src/options.js";
 import { planRates } from "../src/rates.js";
-import { composerOf, signalLeads, typeAndSend } from "../src/typing.js";
+import { signalLeads, TYPING_INTERVAL_MS, typeAndSend } from "../src/typing.js";
 
 test("400 users have enough rooms for the full rates", () => {
   expect(planRates(parseOptions(["--users", "400"]))).toEqual({ low: 20, high: 200, roomCount: 500, large: 4 });
@@ -14,7 +14,7 @@ test("fewer users get two lower rates", () => {
 
 test("users repeat their typing signal as often as the components do", () => {
   const component = readFileSync(new URL("../../../../clients/ui/src/composer/typing.tsx", import.meta.url), "utf8");
-  expect(component).toContain(`const TYPING_INTERVAL_MS = ${composerOf(true).intervalMs};`);
+  expect(component).toContain(`const TYPING_INTERVAL_MS = ${TYPING_INTERVAL_MS};`);
 });
 
 test("only a keystroke sends a typing signal", () => {
