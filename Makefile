@@ -36,15 +36,15 @@ TIER ?= quick
 QUICK_TESTS := room protocol ring
 FAILOVER_TESTS := smoke::failover::
 PREVIOUS_RELEASE := d685c47
-# The chaos scenarios of CI. They catch most of the deliberate bugs, and need no root.
-CI_SCENARIOS := kills apps chat readers upgrade
+# CI's chaos scenarios with the production's timers. Together with `readers`, they catch most of the deliberate bugs. None needs root.
+CI_SCENARIOS := kills apps chat upgrade
 # Arguments of the short commands. They are not read from the environment, where NAME may be the machine's.
 CRATE :=
 TEST :=
 NAME :=
 
 .PHONY: demo check unit one ts scenario server harness build build-pgo build-profiling dist dist-npm dist-python dist-test dist-test-tools test verify ci test-all first-visit is-repository prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short licences dependencies \
-	quick-programs rust-quick failover scenarios browser manual docs docs-test rustdoc chaos-ci \
+	quick-programs rust-quick failover scenarios browser manual docs docs-test rustdoc chaos-ci chaos-readers \
 	$(SDK_PARTS) python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open.
@@ -134,15 +134,16 @@ test:
 	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) test quick-programs -- browser+rust-quick,failover,chaos-short,scenarios
 
 # What every commit has to pass: `make test`, and then the linters, the type checks and the other tests.
+# Clippy locks the build folder, so it follows `lint`: nextest has then started, and has released the lock.
 verify: is-repository test
 	@tools/setup.sh browser
-	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) verify prepare programs web -- \
-		rust,doctests,clippy,lint+sdk-client+sdk-model,sdk-console,python,licences+sdk-others,sdk-examples
+	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) verify prepare programs+web -- \
+		rust,python+lint,clippy,doctests+sdk-client,sdk-console,sdk-examples,licences+sdk-others,sdk-model
 
-# What CI runs after `make verify`. The chaos scenarios have the production's timers, so they run alone.
+# What CI runs after `make verify`. The scenarios of `chaos-ci` have the production's timers, so they run alone.
 ci: is-repository
 	@tools/setup.sh browser
-	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) ci quick-programs web -- manual chaos-ci
+	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) ci quick-programs -- manual+chaos-readers chaos-ci
 
 # Every test, with new seeds, also after a failure. The phases that `make verify` lacks come first, because they are the likeliest to fail.
 test-all: is-repository
@@ -181,10 +182,12 @@ browser: quick-programs
 	else echo "Skipped: No page ran in a browser. Install Chrome or Chromium, or name one in CHROMIUM, and run \`make test\` again."; fi
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
+# In CI, idle cores also build the release that `chaos-ci` upgrades.
 prepare:
 	tools/setup.sh browser
 	cargo clippy --version >/dev/null && cargo fmt --version >/dev/null || rustup component add clippy rustfmt
 	(tools/npm.sh --version && tools/python.sh) >/dev/null 2>&1 &
+	([ -z "$$CI" ] || nice -n 19 tools/release-binary.sh $(PREVIOUS_RELEASE)) >/dev/null 2>&1 &
 
 format:
 	$(CARGO) fmt --all --check
@@ -263,8 +266,13 @@ chaos-ci: quick-programs
 	release=$$(tools/release-binary.sh $(PREVIOUS_RELEASE)) && \
 		$(CHAOS) suite $(CI_SCENARIOS) --release "$$release" --seed $(SEED) --out chaos-runs/ci
 
+chaos-readers: quick-programs
+	rm -rf chaos-runs/readers
+	$(CHAOS) suite readers --seed $(SEED) --out chaos-runs/readers
+
 # The `console` blocks and the links of the manual.
-manual: quick-programs web
+manual: quick-programs
+	tools/npm.sh run build
 	TEST_PART=others $(VITEST) --mode all manual.test
 
 # The site of `make docs` in Chromium.

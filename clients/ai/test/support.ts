@@ -92,7 +92,8 @@ export async function admin(method: string, path: string, body: unknown) {
 }
 
 beforeAll(async () => {
-  node = await startNodes(1, { ROOMKEEPER_CLUSTER_SHARDS: "1" });
+  // An erasure first waits as long as the hold.
+  node = await startNodes(1, { ROOMKEEPER_CLUSTER_SHARDS: "1", ROOMKEEPER_GATEWAY_HOLD: "3s" });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   await admin("PUT", "services/agent", { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`, apps: null });
   const [, source = ""] = /```ts\n(.*?)```/s.exec(readFileSync(new URL("../README.md", import.meta.url), "utf8")) ?? [];

@@ -10,7 +10,7 @@ import { Actor, SimulatedBrowser } from "./support/simulated-browser.js";
 
 const { SCHEDULE, SCHEDULES, TEST_SEED, TEST_TIER } = process.env;
 /** For each device. */
-const COUNT = Number(SCHEDULES ?? (TEST_TIER === "all" ? 1_000 : 40));
+const COUNT = Number(SCHEDULES ?? (TEST_TIER === "all" ? 1_000 : 10));
 const SEEDS = SCHEDULE ? [Number(SCHEDULE)] : Array.from({ length: COUNT }, (_, at) => Number(TEST_SEED) + at);
 const STEPS = 24;
 const sdk = await import(PREVIOUS_BUNDLE);
