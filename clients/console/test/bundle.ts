@@ -1,10 +1,9 @@
 /** The client for pages without a bundler, as `make console` builds it. */
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import { rolldown } from "rolldown";
 
-export const client = fileURLToPath(new URL("../../typescript", import.meta.url));
+export const client = join(import.meta.dirname, "../../typescript");
 
 export async function bundleClient(): Promise<string> {
   const bundle = await rolldown({ input: join(client, "src/index.ts"), cwd: client });

@@ -178,15 +178,14 @@ describe.each([
     const options = { storage: device(shared()) };
     const sender = await page(options);
     const { client, room } = await page(options);
-    let resume = (): void => {};
-    const resumed = new Promise<undefined>((resolve) => (resume = () => resolve(undefined)));
-    server.files.intercept = () => resumed;
+    const resumed = Promise.withResolvers<undefined>();
+    server.files.intercept = () => resumed.promise;
     const id = room.send("first", { files: [jpeg] });
     await until(() => isPrepared(sender.client));
     room.edit(id, "edited");
     await vi.advanceTimersByTimeAsync(6_000);
     expect(shown(room)).toEqual(["edited"]);
-    resume();
+    resumed.resolve(undefined);
     await settled(client.outbox.drained());
     await vi.advanceTimersByTimeAsync(6_000);
     expect([shown(sender.room), state(client)]).toEqual([["edited"], [[], true]]);

@@ -378,12 +378,11 @@ describe("failures", () => {
     room.send("video", { files: [video()] });
     room.send("text");
     server.replace({ life: "2-1-1", created: 1, access: "token", lineage: [] });
-    let answer = (): void => {};
-    const answered = new Promise<undefined>((resolve) => (answer = () => resolve(undefined)));
-    server.files.intercept = () => answered;
+    const answered = Promise.withResolvers<undefined>();
+    server.files.intercept = () => answered.promise;
     client.connect();
     await until(() => log().length > 0);
-    answer();
+    answered.resolve(undefined);
     await settled(client.outbox.drained());
     expect(log()).toEqual(["text", "video holiday.mp4"]);
   });
@@ -451,8 +450,7 @@ describe("cancelling", () => {
     });
 
     it("knows whose files were saved before the token arrived", async () => {
-      let signIn = (_: string): void => {};
-      const token = new Promise<string>((resolve) => (signIn = resolve));
+      const { promise: token, resolve: signIn } = Promise.withResolvers<string>();
       const client = createClient({ url: "http://127.0.0.1:9", storage, token: () => token, WebSocket: server.WebSocket });
       server.intercept = (command, fields) => command === "hello" && Object.assign(fields, { user: "ann" });
       server.files.stallAt(0);
@@ -598,10 +596,9 @@ describe("pictures", () => {
 
   /** The next decoding lasts until the test calls the result. */
   function holdDecoding(): () => void {
-    let finish = (): void => {};
-    const bitmap = new Promise((resolve) => (finish = () => resolve({ width: 30, height: 40, close: () => {} })));
-    decode.mockReturnValueOnce(bitmap);
-    return finish;
+    const { promise, resolve } = Promise.withResolvers();
+    decode.mockReturnValueOnce(promise);
+    return () => resolve({ width: 30, height: 40, close: () => {} });
   }
 
   it("a reload while a photo is prepared loses nothing, and keeps the order", async () => {

@@ -42,8 +42,7 @@ it.each([
   ["read", "after"],
   ["write", "before"],
 ])("a wipe rejects, and can be repeated, with the fault '%s' that begins %s the page loads", async (fault, start) => {
-  let endHang = () => {};
-  const hang = new Promise<void>((resolve) => (endHang = resolve));
+  const { promise: hang, resolve: endHang } = Promise.withResolvers<void>();
   const fail: typeof before = (request) => {
     if (fault === "hangs") return hang;
     return request === fault ? Promise.reject(new Error("broken")) : undefined;

@@ -5,7 +5,6 @@ import { readdirSync, readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { extname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { Backend, SigningKey } from "@roomkeeper/backend";
 
@@ -17,7 +16,7 @@ import { admit, openRoom, publicChannels } from "./rooms.ts";
 import { streamAnswer } from "./stand-in.ts";
 
 /** The example's folder, seen from the bundle in dist/server. */
-const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+const ROOT = join(import.meta.dirname, "../..");
 const TYPES: Record<string, string> = {
   ".html": "text/html",
   ".js": "text/javascript",

@@ -99,8 +99,7 @@ test("a photo from offline reaches a second device, a search jumps to its hit, a
   // Her phone reserves the thumbnail's space before it has the bytes.
   const phone = await signIn("ann", 1, "", PHONE);
   await link(phone, "trip").getByText("You: From the train 📎 meadow.jpg").waitFor();
-  let release = (): void => {};
-  const released = new Promise<void>((resolve) => (release = resolve));
+  const { promise: released, resolve: release } = Promise.withResolvers<void>();
   await phone.route(/\/files\//, (route) => released.then(() => route.continue()));
   await link(phone, "trip").tap();
   await thumbnail(phone).waitFor();

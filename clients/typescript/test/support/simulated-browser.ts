@@ -201,8 +201,7 @@ export class SimulatedBrowser {
   readonly #requestLock = (name: string, options: LockOptions, task: (lock: object | null) => unknown): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const tab = this.#current;
-      const queue = this.#locks.get(name) ?? [];
-      this.#locks.set(name, queue);
+      const queue = this.#locks.getOrInsert(name, []);
       const leave = () => {
         const at = queue.indexOf(request);
         if (at >= 0) queue.splice(at, 1);

@@ -67,7 +67,7 @@ function matchLine(shown: string, real: string): IdPairs | undefined {
   for (const part of shown.split(ANY_VARYING)) {
     const kind = VARYING.find((candidate) => candidate.exec(part)?.[0] === part);
     if (kind === undefined) {
-      pattern += part.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&").replaceAll("…", ".*");
+      pattern += part.split("…").map(RegExp.escape).join(".*");
     } else if (IDS.includes(kind)) {
       pattern += `(${kind.source})`;
       shownIds.push(part);

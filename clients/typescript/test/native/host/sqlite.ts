@@ -16,9 +16,7 @@ export class Sqlite {
   readonly #open = new Map<string, { readonly database: Database; users: number }>();
 
   open(path: string): void {
-    const shared = this.#open.get(path) ?? { database: connect(path), users: 0 };
-    shared.users++;
-    this.#open.set(path, shared);
+    this.#open.getOrInsertComputed(path, () => ({ database: connect(path), users: 0 })).users++;
   }
 
   exec(path: string, sql: string): void {
