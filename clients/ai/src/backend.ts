@@ -94,10 +94,9 @@ async function write(
   const signal = AbortSignal.any([unwanted.signal, failed.signal]);
   const writer = new ChunkWriter(stream, (error) => failed.abort(error));
   const stop = () => unwanted.abort();
-  // A worker of an earlier release may have answered first, under another id.
   const isUnwanted = (snapshot: WindowSnapshot) => {
     const turn = turnOf(snapshot, id);
-    return isLive(snapshot) && (!turn || !isRunning(turn) || (turn.answer !== undefined && turn.answer.id !== stream.id));
+    return isLive(snapshot) && (!turn || !isRunning(turn));
   };
   let last: UIMessageChunk | undefined;
   try {

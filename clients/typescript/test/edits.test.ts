@@ -170,7 +170,7 @@ describe("the outbox", () => {
     offline.room.send("like", { ref: kept!, unread: false });
     expect(shown(offline.room)).toEqual(["eins", "(ann)", "like"]);
     await close(offline.client);
-    // An older client would publish them as plain messages.
+    // Stored outboxes have changes under another prefix than plain messages.
     expect(await storage.read("o/", "o/\uffff")).toEqual([]);
 
     const { client, room } = await page();

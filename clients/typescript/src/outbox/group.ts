@@ -132,10 +132,7 @@ export function isIdle(group: Group): boolean {
   return group.ended !== undefined || group.tried === undefined;
 }
 
-/**
- * Older clients read only `o/`. They would publish an edit as a message, or drop `ref` and `unread` on a retry. Mentions do not change the
- * key: a tab of a release that does not know them has to find it.
- */
+/** Stored groups are changed and deleted by this key, so its three prefixes must stay. */
 export function keyOf(group: Group): string {
   if (group.withFiles) return FILE_OUTBOX + group.id;
   return `${OUTBOX}${isExtended(group) ? "2" : ""}/${group.id}`;

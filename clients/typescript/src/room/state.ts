@@ -275,7 +275,6 @@ export class RoomState<T> {
 
   messages(items: readonly Row[]): void {
     const { copy, subscription, host } = this;
-    subscription.skippedUpTo = Math.max(subscription.skippedUpTo, items.at(-1)?.offset ?? 0);
     const fresh = subscription.isReceiving ? copy.add(items) : [];
     if (fresh.length === 0) return;
     const own = [];

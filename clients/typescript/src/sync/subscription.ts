@@ -52,7 +52,7 @@ export class Subscription<T> {
   isReceiving = false;
   /** Whether the last join asked only for presence and signals. */
   skipsItems = false;
-  /** The newest offset that such a join has passed. An older server sends the items anyway, and repeats those that no heartbeat confirms. */
+  /** The room's newest offset at such a join. */
   skippedUpTo = 0;
   /** Whether the user has no grant. The room then joins after each notice, and now and then. */
   isRevoked = false;

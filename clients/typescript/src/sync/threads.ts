@@ -73,7 +73,6 @@ export class ThreadMarks {
     this.#loading = undefined;
   }
 
-  /** Not lazily: the server ignores a lazy mark on a reply that has waited, because earlier SDKs send one unasked. */
   async #commit(mark: ThreadMark): Promise<void> {
     const { room, life, root, offset } = mark;
     this.#wait();

@@ -172,10 +172,6 @@ export interface JoinOk {
   unread?: number;
 }
 
-export interface HoldOk {
-  expires: number;
-}
-
 export interface RoomEntry {
   room: string;
   messages: number;

@@ -6,7 +6,6 @@ import { memo, useEffect, useRef, useState } from "react";
 import { useChat } from "../context.js";
 import { usePeople } from "../people.js";
 
-/** Components up to release 0.6 send the same signals every 2 s, and show one for 4 s. */
 const TYPING_INTERVAL_MS = 8000;
 const SHOWN_MS = 10_000;
 const TYPISTS_MAX = 3;
