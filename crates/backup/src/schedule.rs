@@ -8,7 +8,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 use roomkeeper_cluster::{Job, JobKind, Node};
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_protocol::{Command, CommandId, CommandKind, Request};
-use roomkeeper_timing::{Backoff, Jitter};
 use tokio::time::Instant;
 
 use crate::retry::Access;

@@ -7,8 +7,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_net::Backoff;
 use roomkeeper_protocol::{CloseCode, DecodeError, ErrorCode, OwnerHint, ServerFrame};
-use roomkeeper_timing::Backoff;
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Jitter};
 
 /// For a failure that lasts no longer than an election.
 pub(crate) const QUICK_BACKOFF: Backoff =

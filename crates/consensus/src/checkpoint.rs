@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
+use roomkeeper_net::shared_tick;
 use roomkeeper_storage::LogEngine;
-use roomkeeper_timing::shared_tick;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

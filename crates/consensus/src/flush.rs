@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
+use roomkeeper_net::shared_tick;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::LogEngine;
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{LogIndex, LogPosition, ReplicaId};
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use openraft::Raft;
-use roomkeeper_timing::shared_tick;
+use roomkeeper_net::shared_tick;
 use tokio::task::JoinSet;
 
 use crate::machine::MachineAdapter;

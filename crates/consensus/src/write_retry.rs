@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_storage::Error;
-use roomkeeper_timing::{Backoff, Jitter};
 use tokio::time::{Instant, sleep};
 
 use crate::disk_threads;

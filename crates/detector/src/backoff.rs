@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_types::{ShardCount, ShardId, Timestamp};
 
 /// The pauses after failed sweeps.

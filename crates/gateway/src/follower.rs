@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_protocol::{Command, Error, ErrorCode, From, Join, JoinOk, Push, Reply, RoomRef};
-use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::{Life, LifeId, Lineage, Offset};
 
 /// The pauses after failed joins.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_identity::node_identity;
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_protocol::ErrorCode;
 use roomkeeper_relay::Failure;
-use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep};
 

@@ -15,7 +15,6 @@ const MAY_USE: &[(&str, &str)] = &[
     ("fair", ""),
     ("types", ""),
     ("text", ""),
-    ("timing", ""),
     ("platform", ""),
     ("telemetry", "types"),
     ("protocol", "types"),
@@ -29,48 +28,42 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tls", "text"),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("outbound", "tls ring"),
-    ("net", "tls platform timing"),
+    ("net", "tls platform"),
     ("sandbox", "types fair platform"),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("objects", "text ring"),
     ("storage", "types sabotage telemetry rows platform"),
-    ("consensus", "types sabotage telemetry tls net rows storage timing"),
+    ("consensus", "types sabotage telemetry tls net rows storage"),
     ("meta", "types auth rows storage consensus"),
-    ("detector", "types tls net consensus timing"),
+    ("detector", "types tls net consensus"),
     ("datadir", "types telemetry net storage consensus meta"),
     ("planner", "types protocol ring consensus meta"),
     (
         "cluster",
-        "types fair sabotage telemetry protocol auth ring room tls net storage consensus meta datadir detector planner platform timing",
+        "types fair sabotage telemetry protocol auth ring room tls net storage consensus meta datadir detector planner platform",
     ),
     // Its `ring` is the library of ciphers, which has the name of ours.
-    ("backup", "types text ring room export objects storage consensus meta cluster platform timing"),
+    ("backup", "types text ring room export objects storage consensus meta cluster platform net"),
     ("admin", "auth cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types fair sabotage telemetry protocol auth tls net cluster identity"),
     (
         "owner",
-        "types fair sabotage telemetry protocol auth room export search tls net objects cluster identity relay timing",
+        "types fair sabotage telemetry protocol auth room export search tls net objects cluster identity relay",
     ),
     ("client-node", "types fair sabotage telemetry protocol auth room net objects identity relay owner"),
-    (
-        "apps",
-        "types fair sabotage telemetry protocol auth room sandbox cluster identity owner outbound timing",
-    ),
+    ("apps", "types fair sabotage telemetry protocol auth room sandbox cluster identity owner outbound net"),
     // Its `ring` is the library of ciphers, which has the name of ours.
     (
         "gateway",
-        "types fair telemetry protocol auth ring room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge timing",
+        "types fair telemetry protocol auth ring room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge",
     ),
     ("monitoring", "types text telemetry auth net cluster backup owner admin platform"),
-    (
-        "webhooks",
-        "types text sabotage protocol auth ring room tls net meta cluster owner admin outbound timing",
-    ),
+    ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster owner admin outbound"),
     ("services", "types fair telemetry auth room cluster owner apps outbound admin"),
     ("erasure", "types protocol auth room export meta cluster relay owner admin"),
-    ("files", "types auth room objects cluster owner admin timing"),
-    ("client", "types text protocol tls net timing"),
+    ("files", "types auth room objects cluster owner admin net"),
+    ("client", "types text protocol tls net"),
     ("bench", "text client"),
     ("cli", "types auth objects meta backup client bench text tls"),
     (
@@ -78,7 +71,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "types sabotage text protocol auth tls net sandbox objects datadir cluster backup admin outbound identity owner gateway monitoring webhooks services erasure files client bench cli platform",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
-    ("comparison", "text tls timing"),
+    ("comparison", "text tls net"),
     ("fuzz", "types protocol auth room export search tls meta cluster backup centrifuge"),
 ];
 

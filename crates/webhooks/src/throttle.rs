@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_outbound::retry::RETRY_AFTER_MAX;
-use roomkeeper_timing::{Backoff, Jitter};
 use tokio::time::Instant;
 
 use crate::transport::Failure;

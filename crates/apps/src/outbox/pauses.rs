@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_room::row::TellRow;
-use roomkeeper_timing::{Backoff, Jitter};
 use roomkeeper_types::{MessageId, RoomName, Via};
 use tokio::time::Instant;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_objects::Unavailable;
-use roomkeeper_timing::{Backoff, Jitter};
 use tokio::time::{Instant, sleep};
 
 /// How long one request is repeated.

@@ -10,8 +10,8 @@ mod upload;
 use std::time::Duration;
 
 use reqwest::{Response, Url};
+use roomkeeper_net::Backoff;
 use roomkeeper_protocol::{Cause, Command, ErrorCode, Publish, PublishOk, RoomRef, validate};
-use roomkeeper_timing::Backoff;
 use roomkeeper_types::{Attachment, LifeId, MessageId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};

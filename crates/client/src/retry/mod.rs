@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::{Either, select};
 use rand::RngExt;
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Jitter};
 use tokio::time::timeout;
 
 pub(crate) use budget::{Access, Budget, Retry};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Jitter};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
+use roomkeeper_net::Backoff;
 use roomkeeper_protocol::{
     Command, CommandKind, ErrorCode, OwnerHint, Reply, RoomRef, SUMMARY_VIEW, ViewPush, Watch, WatchOk,
 };
-use roomkeeper_timing::Backoff;
 use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 

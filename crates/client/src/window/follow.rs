@@ -4,8 +4,8 @@ use std::future::ready;
 use std::time::Duration;
 
 use futures::StreamExt;
+use roomkeeper_net::Backoff;
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_timing::Backoff;
 use roomkeeper_types::{Direction, MessageId, Offset, RoomName, Start, UserId};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::{Instant, interval_at, sleep, sleep_until};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use roomkeeper_consensus::Member;
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_types::{Epoch, NodeId};
 use tokio::time::Instant;
 

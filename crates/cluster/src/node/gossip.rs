@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::join3;
 use futures::stream::FuturesUnordered;
-use roomkeeper_timing::shared_tick;
+use roomkeeper_net::shared_tick;
 use roomkeeper_types::NodeId;
 
 use crate::error::StartError;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use roomkeeper_net::shared_tick;
 use roomkeeper_planner::{Disk, Load, Report};
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{ReplicaId, ShardId};
 use tokio::time::Instant;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_consensus::{Member, Role, Status};
+use roomkeeper_net::{Backoff, Jitter, next_shared_tick};
 use roomkeeper_telemetry::{Event, EventKind};
-use roomkeeper_timing::{Backoff, Jitter, next_shared_tick};
 use roomkeeper_types::{Epoch, NodeId};
 use tokio::time::Instant;
 

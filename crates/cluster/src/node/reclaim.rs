@@ -5,9 +5,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_net::shared_tick;
 use roomkeeper_room::garbage::ShardGarbage;
 use roomkeeper_storage::{Reclaimed, ReplicaStore, Urgency};
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::ReplicaId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, NodeState, Refusal};
+use roomkeeper_net::until_shared_tick;
 use roomkeeper_planner::{Watch, new_beginnings, next_plans};
 use roomkeeper_telemetry::{Event, EventKind};
-use roomkeeper_timing::until_shared_tick;
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 

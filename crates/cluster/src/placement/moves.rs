@@ -11,9 +11,9 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use roomkeeper_consensus::Member;
 use roomkeeper_meta::{MetaCommand, MetaReply, Plan, PlanVersion, Refusal, ShardRecord};
+use roomkeeper_net::shared_tick;
 use roomkeeper_planner::{Step, next_step, wanted};
 use roomkeeper_telemetry::{Event, EventKind};
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{LogIndex, NodeId, ShardId};
 use tokio::time::Instant;
 

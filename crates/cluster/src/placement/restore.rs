@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use roomkeeper_consensus::Member;
 use roomkeeper_meta::{MetaState, Override};
+use roomkeeper_net::until_shared_tick;
 use roomkeeper_planner::{OwnerRank, better_owners, has_caught_up};
-use roomkeeper_timing::until_shared_tick;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_consensus::GroupError;
+use roomkeeper_net::until_shared_tick;
 use roomkeeper_planner::{Step, meta_members, next_step};
-use roomkeeper_timing::until_shared_tick;
 
 use crate::backoff::PATIENT_BACKOFF;
 use crate::failover::leadership::Leadership;

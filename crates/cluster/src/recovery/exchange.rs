@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use roomkeeper_consensus::DurablePosition;
-use roomkeeper_timing::shared_tick;
+use roomkeeper_net::shared_tick;
 use roomkeeper_types::{NodeId, ReplicaId};
 
 use crate::peer::message::{Answer, Request};

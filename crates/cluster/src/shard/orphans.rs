@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{join_all, join3};
+use roomkeeper_net::shared_tick;
 use roomkeeper_room::{Command, RowsError, Table, hidden_parts, orphans, trimmed_parts};
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::ShardCount;
 use tokio::sync::oneshot;
 use tokio::time::Instant;

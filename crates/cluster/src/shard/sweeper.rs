@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_net::until_shared_tick;
 use roomkeeper_room::{Command, Due, DueKind, Rows, RowsError, hidden_parts, read};
-use roomkeeper_timing::until_shared_tick;
 use roomkeeper_types::Timestamp;
 use tokio::sync::oneshot;
 use tokio::time::Instant;

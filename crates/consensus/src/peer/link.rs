@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use roomkeeper_net::Credentials;
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Credentials, Jitter};
 use roomkeeper_tls::{Protocol, explain};
 use roomkeeper_types::NodeId;
 use tokio::runtime::Handle;

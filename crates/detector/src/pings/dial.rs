@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_timing::shared_tick;
+use roomkeeper_net::shared_tick;
 use roomkeeper_tls::{Protocol, Stream};
 use roomkeeper_types::NodeId;
 use tokio::io::BufReader;

@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
-use roomkeeper_timing::{Backoff, Jitter};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Connection, Connections, Port};
+use crate::backoff::{Backoff, Jitter};
 
 /// A connection to the peer port is closed unless its other end has proved by then that it is a node.
 const PEER_PROOF: Duration = Duration::from_secs(5);

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::join_all;
+use roomkeeper_net::shared_tick;
 use roomkeeper_protocol::Error;
 use roomkeeper_room::read::BlockDelivery;
 use roomkeeper_room::{BlockCopy, Blocks, Command, Effect};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};

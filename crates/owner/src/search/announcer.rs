@@ -4,9 +4,9 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use futures::future::join_all;
+use roomkeeper_net::shared_tick;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_relay::{Destination, Peers};
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{LifeId, ReplicaId};
 use tokio::time::Instant;
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_fair::Mutex;
+use roomkeeper_net::shared_tick;
 use roomkeeper_room::{Effect, staged_bytes};
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::ShardId;
 use tokio::time::{Instant, sleep};
 

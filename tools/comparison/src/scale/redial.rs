@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use rand::seq::IteratorRandom;
-use roomkeeper_timing::{Backoff, Jitter};
+use roomkeeper_net::{Backoff, Jitter};
 
 const DIAL_BACKOFF: Backoff = Backoff::new(Duration::from_millis(300), Duration::from_secs(20), Jitter::Full);
 const JOIN_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5), Jitter::Full);

@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
+use roomkeeper_net::Backoff;
 use roomkeeper_protocol::{CloseCode, Data, ErrorCode, From};
-use roomkeeper_timing::Backoff;
 use roomkeeper_types::{ConsumerId, ItemKind, LifeId, Offset};
 use tokio::time::{sleep, timeout};
 

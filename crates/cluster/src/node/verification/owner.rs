@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roomkeeper_consensus::Member;
+use roomkeeper_net::shared_tick;
 use roomkeeper_room::Table;
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{LogPosition, NodeId, ShardId};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_meta::IDENTITY_FILE;
+use roomkeeper_net::shared_tick;
 use roomkeeper_storage::{Error as StorageError, FileKind, StoredFile};
-use roomkeeper_timing::shared_tick;
 use roomkeeper_types::{ShardId, Timestamp};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
