@@ -61,9 +61,9 @@ fn read_certificate(path: &str) -> Result<Certificate, String> {
 fn read_authority(path: &str) -> Result<Authority, String> {
     let path = input::resolve(Path::new(path))?;
     let unreadable = |error| format!("cannot read {}: {error}", path.display());
-    let bytes = roomkeeper_text::read_bytes(&path).map_err(unreadable)?;
+    let bytes = roomkeeper_platform::text::read_bytes(&path).map_err(unreadable)?;
     let roots = Roots::parse(&path, bytes.clone()).map_err(|error| error.to_string())?;
-    Ok(Authority { roots, pem: roomkeeper_text::decode_pem(&bytes).map_err(unreadable)? })
+    Ok(Authority { roots, pem: roomkeeper_platform::text::decode_pem(&bytes).map_err(unreadable)? })
 }
 
 impl Flags {

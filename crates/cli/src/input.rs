@@ -1,4 +1,4 @@
-//! Paths, values and standard input as people really give them. `roomkeeper_text` decodes the text.
+//! Paths, values and standard input as people really give them. `roomkeeper_platform::text` decodes the text.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use nix::unistd::User;
-use roomkeeper_text::{Line, Lines, trim};
+use roomkeeper_platform::text::{Line, Lines, trim};
 use roomkeeper_types::Token;
 use tokio::sync::mpsc;
 
@@ -15,7 +15,7 @@ const READ_AHEAD: usize = 64;
 
 /// Reads a text file.
 pub fn read(path: &Path) -> Result<String> {
-    roomkeeper_text::read(path).with_context(|| format!("cannot read {}", path.display()))
+    roomkeeper_platform::text::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
 /// The lines of standard input.

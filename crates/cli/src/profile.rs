@@ -88,7 +88,7 @@ impl Profile {
             }
         };
         for (path, is_named) in places {
-            let text = match roomkeeper_text::read(&path) {
+            let text = match roomkeeper_platform::text::read(&path) {
                 Ok(text) => text,
                 // The node's profile is for root only.
                 Err(error) if !is_named && is_absent(error.kind()) => continue,

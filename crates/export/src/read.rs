@@ -5,8 +5,8 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use roomkeeper_platform::text::Lines;
 use roomkeeper_room::transfer::{Header, Record};
-use roomkeeper_text::Lines;
 use roomkeeper_types::{Ancestor, GrantStart, Offset, Origin, RoomName, Timestamp};
 use serde::Deserialize;
 

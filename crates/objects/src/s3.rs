@@ -78,7 +78,7 @@ pub(crate) fn configure(
 ) -> Result<AmazonS3Builder, String> {
     let variable = |name: &str| {
         let value = environment(name)?;
-        Some(roomkeeper_text::trim(&value).to_owned()).filter(|value| !value.is_empty())
+        Some(roomkeeper_platform::text::trim(&value).to_owned()).filter(|value| !value.is_empty())
     };
     // They become parts of a header or of a host name.
     let word = |name: &str| match variable(name) {

@@ -160,7 +160,8 @@ fn init(args: &InitArgs) -> Result<()> {
 
 /// Reads a PEM file.
 pub(crate) fn read(path: &Path) -> Result<String> {
-    let text = roomkeeper_text::read_bytes(path).and_then(|bytes| roomkeeper_text::decode_pem(&bytes));
+    let text = roomkeeper_platform::text::read_bytes(path)
+        .and_then(|bytes| roomkeeper_platform::text::decode_pem(&bytes));
     text.with_context(|| format!("cannot read {}", path.display()))
 }
 

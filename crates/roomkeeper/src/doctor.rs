@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use roomkeeper_monitoring::doctor::{Examination, Finding, Latency, ROUTE, Topic, diagnose};
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 use serde_json::json;
 
 use crate::cli::admin::AdminArgs;

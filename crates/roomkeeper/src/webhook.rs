@@ -234,7 +234,7 @@ pub(crate) fn millis(time: humantime::Duration) -> u64 {
 }
 
 fn batch_bytes(text: &str) -> Result<NonZeroUsize, String> {
-    let bytes = usize::try_from(roomkeeper_text::parse_size(text)?)
+    let bytes = usize::try_from(roomkeeper_platform::text::parse_size(text)?)
         .ok()
         .filter(|bytes| *bytes <= BatchLimits::BYTES_MAX);
     bytes.and_then(NonZeroUsize::new).ok_or_else(|| "expected 1 byte to 1MiB".to_owned())

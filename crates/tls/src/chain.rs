@@ -4,7 +4,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 use rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;

@@ -28,7 +28,7 @@ pub(crate) struct File {
 
 impl File {
     pub(crate) fn read(path: &Path) -> Result<Self, FileError> {
-        match roomkeeper_text::read_bytes(path) {
+        match roomkeeper_platform::text::read_bytes(path) {
             Ok(bytes) => Ok(Self { path: path.to_owned(), bytes }),
             Err(error) => Err(FileError(format!("cannot read {}: {error}", path.display()))),
         }

@@ -9,7 +9,7 @@ use crate::files::File;
 impl File {
     /// The content as clean PEM.
     pub(crate) fn pem(&self) -> Result<String, FileError> {
-        roomkeeper_text::decode_pem(&self.bytes).map_err(|error| self.wrong(error))
+        roomkeeper_platform::text::decode_pem(&self.bytes).map_err(|error| self.wrong(error))
     }
 
     /// The certificates, at least one. `expected` says what they are for.

@@ -36,7 +36,7 @@ impl Text {
 
     fn append(&mut self, log: &[u8]) -> Result<()> {
         let known = self.lines.len();
-        for line in roomkeeper_text::Lines::new(Cursor::new(log)) {
+        for line in roomkeeper_platform::text::Lines::new(Cursor::new(log)) {
             let line = line?;
             if line.is_blank() {
                 continue;

@@ -33,8 +33,8 @@ impl Key {
     /// It is unreadable, or holds something else.
     pub fn read(file: &Path) -> Result<Self, Error> {
         let wrong = |why: &dyn std::fmt::Display| Error::Input(format!("key file {}: {why}", file.display()));
-        let text = roomkeeper_text::read(file).map_err(|error| wrong(&error))?;
-        let key = blake3::Hash::from_hex(roomkeeper_text::trim(&text));
+        let text = roomkeeper_platform::text::read(file).map_err(|error| wrong(&error))?;
+        let key = blake3::Hash::from_hex(roomkeeper_platform::text::trim(&text));
         key.map(|key| Self(key.into()))
             .map_err(|_| wrong(&"expected 64 hexadecimal digits, from `openssl rand -hex 32`"))
     }

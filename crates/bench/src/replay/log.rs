@@ -66,7 +66,7 @@ impl LogFile {
     /// Splits a log into its lines. A last line without a line feed is one too.
     fn from_input(input: impl BufRead, room: RoomName) -> Result<Self> {
         let mut bytes = Vec::new();
-        for line in roomkeeper_text::Lines::new(input) {
+        for line in roomkeeper_platform::text::Lines::new(input) {
             bytes.extend(line?.bytes);
             bytes.push(b'\n');
         }

@@ -147,7 +147,7 @@ struct SizeArgs {
 }
 
 fn message_size(text: &str) -> Result<u32, String> {
-    match u32::try_from(roomkeeper_text::parse_size(text)?) {
+    match u32::try_from(roomkeeper_platform::text::parse_size(text)?) {
         Ok(size) if (SIZE_MIN..=65_536).contains(&(size as usize)) => Ok(size),
         _ => Err(format!("expected {SIZE_MIN} bytes to 64KiB")),
     }

@@ -1,6 +1,6 @@
 //! The findings about scheduled backups.
 
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 use roomkeeper_types::NodeId;
 
 use super::diagnose::{Finding, Reports, Topic, list};

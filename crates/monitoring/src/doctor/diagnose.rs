@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use roomkeeper_platform::text::duration_text;
 use roomkeeper_telemetry::{JobKind, JobStatus};
-use roomkeeper_text::duration_text;
 use roomkeeper_types::NodeId;
 use serde::Serialize;
 

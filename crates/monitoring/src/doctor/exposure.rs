@@ -1,6 +1,6 @@
 //! The findings about harms that a node cannot prevent by itself.
 
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 use roomkeeper_types::NodeId;
 
 use super::diagnose::{Finding, Topic};

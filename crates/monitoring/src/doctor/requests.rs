@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 use roomkeeper_types::NodeId;
 
 use super::diagnose::{Finding, Reports, SLOW_COUNT, SLOW_PUBLISH_MS, Topic, list};

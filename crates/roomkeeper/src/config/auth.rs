@@ -47,7 +47,7 @@ impl KeySource {
     pub(crate) fn read(&self) -> Result<String, String> {
         match self {
             Self::File(path) => {
-                roomkeeper_text::read_secret(&input::resolve(path)?).map_err(|error| match error.kind() {
+                roomkeeper_platform::text::read_secret(&input::resolve(path)?).map_err(|error| match error.kind() {
                     ErrorKind::InvalidData => format!(
                         "{self} is not text: expected a key in PEM (`openssl pkey -inform der` converts one), or a secret in UTF-8 \
                          (`openssl rand -hex 32` makes one)"
@@ -231,8 +231,9 @@ impl Auth {
     ) -> Result<Verifier, ConfigError> {
         let verifier = Verifier::new(keys, self.issuer.clone(), self.audience.clone())
             .map_err(|error| ConfigError(format!("auth.keys: {error}")))?;
-        let read =
-            |place: &str| read(&place.parse()?).map(|secret| roomkeeper_text::trim(&secret).to_owned());
+        let read = |place: &str| {
+            read(&place.parse()?).map(|secret| roomkeeper_platform::text::trim(&secret).to_owned())
+        };
         let provider = |config: &ProviderConfig| Provider::new(config.clone())?.with_secrets(read);
         let providers = self.providers.iter().map(provider).collect::<Result<_, _>>();
         let verifier = providers.and_then(|providers| verifier.with_providers(providers));

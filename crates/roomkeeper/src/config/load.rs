@@ -115,7 +115,7 @@ fn resolve_sizes(table: &mut Table) -> Result<(), ConfigError> {
     for path in SIZES {
         if let Some(Value::String(text)) = get(table, path) {
             let wrong = |why: String| ConfigError(format!("{path}: {why}"));
-            let bytes = roomkeeper_text::parse_size(text).map_err(wrong)?;
+            let bytes = roomkeeper_platform::text::parse_size(text).map_err(wrong)?;
             let bytes = i64::try_from(bytes).map_err(|_| wrong(format!("{text} is too large")))?;
             set(table, path, Value::Integer(bytes))?;
         }
@@ -149,7 +149,7 @@ fn is_of_kubernetes(name: &str, text: &str) -> bool {
 }
 
 fn read(path: &Path) -> Result<Table, ConfigError> {
-    let text = roomkeeper_text::read(path)
+    let text = roomkeeper_platform::text::read(path)
         .map_err(|error| ConfigError(format!("cannot read {}: {error}", path.display())))?;
     // Checked as a whole first: errors then point into the file.
     let at = |error: toml::de::Error| {

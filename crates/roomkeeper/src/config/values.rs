@@ -85,7 +85,7 @@ impl FromStr for Size {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        roomkeeper_text::parse_size(text).map(Self)
+        roomkeeper_platform::text::parse_size(text).map(Self)
     }
 }
 

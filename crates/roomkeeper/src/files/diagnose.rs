@@ -2,7 +2,7 @@
 
 use roomkeeper_files::{PATH, Status};
 use roomkeeper_monitoring::doctor::{Finding, Topic};
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 
 use super::{delays, owned_shards, unadopted, usages};
 use crate::cli::ConnectArgs;

@@ -10,7 +10,7 @@ use indicatif::HumanBytes;
 use reqwest::Method;
 use roomkeeper_files::{PATH, Reader, Status, Usage, adoption_path};
 use roomkeeper_objects::{Credentials, FileStore, S3Place};
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 use roomkeeper_tls::Roots;
 use roomkeeper_types::{ClusterId, NodeId, ShardId};
 

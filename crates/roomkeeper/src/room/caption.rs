@@ -3,7 +3,7 @@
 use std::io::{self, BufRead};
 
 use anyhow::{Context, Result, ensure};
-use roomkeeper_text::{Lines, trim};
+use roomkeeper_platform::text::{Lines, trim};
 use tokio::task::spawn_blocking;
 
 /// No cluster accepts a longer message.

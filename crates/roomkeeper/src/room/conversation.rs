@@ -174,7 +174,7 @@ fn parse_level(text: &str) -> Result<NotifyLevel, String> {
 }
 
 pub(super) fn parse_meta(text: &str) -> Result<Bytes, String> {
-    let text = roomkeeper_text::trim(text);
+    let text = roomkeeper_platform::text::trim(text);
     match serde_json::from_str::<Map<String, Value>>(text) {
         Ok(_) => Ok(Bytes::copy_from_slice(text.as_bytes())),
         Err(error) => {

@@ -52,7 +52,7 @@ struct OptionArgs {
     #[arg(long, value_name = "N")]
     retain_messages: Option<u64>,
     /// Keep only the newest items, up to this much data, such as 10MB
-    #[arg(long, value_name = "SIZE", value_parser = roomkeeper_text::parse_size)]
+    #[arg(long, value_name = "SIZE", value_parser = roomkeeper_platform::text::parse_size)]
     retain_bytes: Option<u64>,
     /// Refuse new users once this many users are members
     #[arg(long, value_name = "N")]

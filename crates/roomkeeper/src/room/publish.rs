@@ -320,7 +320,7 @@ fn show_stored(offsets: &[Offset], answers: &[Bytes]) {
 /// The next message of standard input, with the number of its line. A blank line is an empty text, but no JSON.
 async fn next_data(lines: &mut Stdin, is_json: bool) -> Result<Option<(usize, Data)>> {
     while let Some((number, line)) = lines.next().await? {
-        if is_json && roomkeeper_text::trim(&line).is_empty() {
+        if is_json && roomkeeper_platform::text::trim(&line).is_empty() {
             continue;
         }
         let data = data_of(&line, is_json).map_err(|error| match serde_json::from_str::<IgnoredAny>(&line) {
@@ -338,7 +338,7 @@ fn place(number: usize) -> String {
 
 fn data_of(text: &str, is_json: bool) -> Result<Data> {
     if is_json {
-        Ok(Data::json(roomkeeper_text::trim(text).to_owned())?)
+        Ok(Data::json(roomkeeper_platform::text::trim(text).to_owned())?)
     } else {
         Ok(Data::json_string(text))
     }

@@ -71,7 +71,7 @@ pub(crate) fn size_limit(text: &str) -> Result<Limit<NonZeroU64>, String> {
     if text == "none" {
         return Ok(Limit(None));
     }
-    let bytes = NonZeroU64::new(roomkeeper_text::parse_size(text)?)
+    let bytes = NonZeroU64::new(roomkeeper_platform::text::parse_size(text)?)
         .ok_or("expected more than zero bytes; `none` removes the limit")?;
     Ok(Limit(Some(bytes)))
 }
@@ -100,7 +100,7 @@ async fn confirm(client: &Client, room: &RoomName, change: OptionsChange, is_con
     let question = match (short_ms, &warning) {
         _ if is_confirmed => return Ok(()),
         (Some(ms), _) => {
-            let age = roomkeeper_text::duration_text(ms as f64);
+            let age = roomkeeper_platform::text::duration_text(ms as f64);
             format!("Delete the messages of {room} for good once they are {age} old?")
         }
         (None, Some(_)) => "Go on?".to_owned(),

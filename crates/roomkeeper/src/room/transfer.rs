@@ -144,7 +144,7 @@ pub(super) async fn import(
 
 /// Samples a piece of an export. It may begin or end inside a line, and the node reports bad lines, so unreadable ones are skipped.
 fn has_times_in_other_unit(piece: &[u8]) -> bool {
-    let lines = roomkeeper_text::Lines::new(piece).take(SAMPLED_LINES);
+    let lines = roomkeeper_platform::text::Lines::new(piece).take(SAMPLED_LINES);
     let records = lines.filter_map(|line| serde_json::from_slice::<Value>(&line.ok()?.bytes).ok());
     let mut times = records
         .filter_map(|record| record["message"]["time"].as_u64().or(record["export"]["created"].as_u64()));

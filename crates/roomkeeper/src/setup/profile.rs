@@ -109,7 +109,7 @@ fn usual_url(peer_address: &str) -> Option<String> {
 fn read_standard_input() -> Result<String> {
     let mut bytes = Vec::new();
     let read = std::io::stdin().take(PROFILE_MAX).read_to_end(&mut bytes);
-    read.and_then(|_| roomkeeper_text::decode(&bytes)).context("cannot read standard input")
+    read.and_then(|_| roomkeeper_platform::text::decode(&bytes)).context("cannot read standard input")
 }
 
 fn without_token(config: &Config) -> Result<Profile> {

@@ -2,7 +2,7 @@
 
 use roomkeeper_client::{GapKind, Survival};
 use roomkeeper_monitoring::doctor::{Finding, Topic};
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 
 /// Three lines: nodes, zones and the backup.
 pub(crate) fn survival_lines(survival: &Survival) -> String {

@@ -3,7 +3,7 @@
 use indicatif::HumanBytes;
 use roomkeeper_client::types::{Transfer, TransferObstacle, TransferPhase};
 use roomkeeper_monitoring::doctor::{Finding, Topic};
-use roomkeeper_text::duration_text;
+use roomkeeper_platform::text::duration_text;
 
 use crate::cli::print;
 

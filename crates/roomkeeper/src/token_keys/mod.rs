@@ -28,7 +28,7 @@ use crate::config::Config;
 pub(crate) fn read_copy(dir: &Path) -> Result<KeyRing> {
     let path = dir.join(TOKEN_KEYS);
     let context = || format!("cannot read {}", path.display());
-    match roomkeeper_text::read(&path) {
+    match roomkeeper_platform::text::read(&path) {
         Ok(text) => serde_json::from_str(&text).with_context(context),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {
             Ok(KeyRing::default())

@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 /// # Errors
 /// It is not a size, or exceeds 64 bits. A fraction of one byte is refused, because 0 often means no limit.
 pub fn parse_size(text: &str) -> Result<u64, String> {
-    count_bytes(crate::trim(text)).ok_or_else(|| {
+    count_bytes(super::trim(text)).ok_or_else(|| {
         format!("'{text}' is not a size: write bytes, or a number with a unit, such as 10MB or 64MiB")
     })
 }

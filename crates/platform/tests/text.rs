@@ -4,7 +4,7 @@
 
 use std::io::{self, Read};
 
-use roomkeeper_text::{Lines, decode, decode_pem, parse_size, trim};
+use roomkeeper_platform::text::{Lines, decode, decode_pem, parse_size, trim};
 
 /// In UTF-16, `Ċ` and `ਊ` contain the byte of a line feed, and `ਊĀ` and `Āਊ` even both of its bytes.
 const CLEAN: &str = "[a] Zoë Ċ ਊĀਊ 🦀\n\n  indented \nlast\n";
@@ -72,7 +72,7 @@ fn endless_line_is_refused_by_every_reader() {
         assert_eq!(lines.nth(1).unwrap().unwrap_err().to_string(), "line 2 is longer than 32 MiB");
         assert!(lines.next().is_none());
     }
-    for read in [roomkeeper_text::read, roomkeeper_text::read_secret] {
+    for read in [roomkeeper_platform::text::read, roomkeeper_platform::text::read_secret] {
         assert_eq!(read(std::path::Path::new("/dev/zero")).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
     }
 }
