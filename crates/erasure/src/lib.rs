@@ -63,7 +63,7 @@ pub use schedule::{ScheduleState, ScheduledErasure};
 pub use survey::USERS_MAX;
 
 /// Starts this node's part, and returns the routes for the admin port.
-pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> roomkeeper_admin::Routes {
+pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> roomkeeper_gateway::admin::Routes {
     let pages = pages::Pages::start(node.clone(), rooms.clone(), stop.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(scheduler::run(node.clone(), rooms.clone())));
     tokio::spawn(stop.run_until_cancelled_owned(worker::run(node.clone(), rooms)));

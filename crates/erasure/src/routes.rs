@@ -10,10 +10,10 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use futures::StreamExt;
-use roomkeeper_admin::Method::{Delete, Get, Post};
-use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::Node;
+use roomkeeper_gateway::admin::Method::{Delete, Get, Post};
+use roomkeeper_gateway::admin::{Note, Refused, Route, Routes};
 use roomkeeper_types::{Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 

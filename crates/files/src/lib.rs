@@ -14,8 +14,8 @@ mod usage;
 use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
-use roomkeeper_admin::Routes;
 use roomkeeper_cluster::Node;
+use roomkeeper_gateway::admin::Routes;
 use roomkeeper_owner::Rooms;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

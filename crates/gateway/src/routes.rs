@@ -13,7 +13,6 @@ use http::header::{
     ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use http::{HeaderName, Method, StatusCode, request};
-use roomkeeper_admin::Routes;
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_owner::metrics::{Asked, Outcome, ServedBy};
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
@@ -24,7 +23,7 @@ use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
 use tokio::time::Instant;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-use crate::admin::guarded;
+use crate::admin::{Routes, guarded};
 use crate::centrifuge::{self, Centrifuge, CentrifugeConfig};
 use crate::edge::Edge;
 use crate::files::{self, FILE, UPLOAD, UPLOADS, UPLOADS_SLASH, download, tus};

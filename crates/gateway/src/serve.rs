@@ -17,7 +17,6 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use prometheus_client::registry::Registry;
-use roomkeeper_admin::Routes;
 use roomkeeper_apps::{Arrivals, Executor, Outbox, Services, Sessions};
 use roomkeeper_client_node::ClientNode;
 use roomkeeper_cluster::Reads;
@@ -36,6 +35,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::admin::Routes;
 use crate::centrifuge::{API_KEY_HEADER, CentrifugeConfig};
 use crate::centrifuge_table::CentrifugeTable;
 use crate::edge::Edge;

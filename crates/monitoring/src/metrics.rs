@@ -14,10 +14,10 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use roomkeeper_admin::Method::Get;
-use roomkeeper_admin::{Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Counts, GapKind, Node, StageTimes, Survival};
+use roomkeeper_gateway::admin::Method::Get;
+use roomkeeper_gateway::admin::{Route, Routes};
 use roomkeeper_net::{Connections, Port, Usage};
 use roomkeeper_platform::{children, cpu_time, open_files, resident_bytes};
 

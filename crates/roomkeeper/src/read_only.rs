@@ -6,10 +6,10 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roomkeeper_admin::Method::{Delete, Get, Put};
-use roomkeeper_admin::{Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::Node;
+use roomkeeper_gateway::admin::Method::{Delete, Get, Put};
+use roomkeeper_gateway::admin::{Refused, Route, Routes};
 use roomkeeper_monitoring::doctor::{Finding, Topic};
 use serde::{Deserialize, Serialize};
 

@@ -43,7 +43,6 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("backup", "types ring room export objects storage consensus meta cluster platform net"),
-    ("admin", "auth cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types fair sabotage telemetry protocol auth tls net cluster identity"),
     (
@@ -55,19 +54,22 @@ const MAY_USE: &[(&str, &str)] = &[
     // Its `ring` is the library of ciphers, which has the name of ours.
     (
         "gateway",
-        "types fair telemetry protocol auth ring room export tls net sandbox cluster identity relay owner client-node apps admin centrifuge",
+        "types fair telemetry protocol auth ring room export tls net sandbox cluster identity relay owner client-node apps centrifuge",
     ),
-    ("monitoring", "types telemetry auth net cluster backup owner admin platform"),
-    ("webhooks", "types platform sabotage protocol auth ring room tls net meta cluster owner admin outbound"),
-    ("services", "types fair telemetry auth room cluster owner apps outbound admin"),
-    ("erasure", "types protocol auth room export meta cluster relay owner admin"),
-    ("files", "types auth room objects cluster owner admin net"),
+    ("monitoring", "types telemetry auth net cluster backup owner gateway platform"),
+    (
+        "webhooks",
+        "types platform sabotage protocol auth ring room tls net meta cluster owner gateway outbound",
+    ),
+    ("services", "types fair telemetry auth room cluster owner apps outbound gateway"),
+    ("erasure", "types protocol auth room export meta cluster relay owner gateway"),
+    ("files", "types auth room objects cluster owner gateway net"),
     ("client", "types platform protocol tls net"),
     ("bench", "platform client"),
     ("cli", "types auth objects meta backup client bench platform tls"),
     (
         "roomkeeper",
-        "types sabotage protocol auth tls net sandbox objects datadir cluster backup admin outbound identity owner gateway monitoring webhooks services erasure files client bench cli platform",
+        "types sabotage protocol auth tls net sandbox objects datadir cluster backup outbound identity owner gateway monitoring webhooks services erasure files client bench cli platform",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "platform tls net"),
@@ -96,7 +98,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("http", &["gateway", "relay"]),
     ("h2", &["relay"]),
     // The binary adds the console and some admin routes.
-    ("axum", &["admin", "gateway", "monitoring", "webhooks", "services", "erasure", "files", "roomkeeper"]),
+    ("axum", &["gateway", "monitoring", "webhooks", "services", "erasure", "files", "roomkeeper"]),
 ];
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.

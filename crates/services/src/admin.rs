@@ -6,10 +6,10 @@ use axum::Json;
 use axum::extract::{Extension, Path, State};
 use axum::http::StatusCode;
 use bytes::Bytes;
-use roomkeeper_admin::Method::{Delete, Get, Post, Put};
-use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Node, RecordTable};
+use roomkeeper_gateway::admin::Method::{Delete, Get, Post, Put};
+use roomkeeper_gateway::admin::{Note, Refused, Route, Routes};
 use roomkeeper_types::AppName;
 use serde::{Deserialize, Serialize};
 

@@ -51,7 +51,7 @@ pub fn start(
     client: roomkeeper_outbound::Client,
     registry: &mut Registry,
     stop: CancellationToken,
-) -> roomkeeper_admin::Routes {
+) -> roomkeeper_gateway::admin::Routes {
     node.report_deletions_to(supervisor::deletion_reporters);
     let running = supervisor::Running::default();
     registry

@@ -6,15 +6,15 @@ use axum::Json;
 use axum::extract::{Extension, Path, Query, State};
 use axum::handler::Handler;
 use axum::http::StatusCode;
-use roomkeeper_admin::Method::{Delete, Get, Post, Put};
-use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Deployment, Node, OperateError, Told};
 use roomkeeper_sandbox::{Options, Runner};
 use roomkeeper_types::{AppCode, AppLine, AppName, AppVersion, UserId};
 use serde::{Deserialize, Serialize};
 
+use super::Method::{Delete, Get, Post, Put};
 use super::after_each;
+use super::{Note, Refused, Route, Routes};
 
 const LIST: Route = Route::new(Get, "/v1/apps", Role::Viewer, "Each app's versions, oldest first.");
 const DEPLOY: Route = Route::new(

@@ -7,8 +7,6 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use http::request;
-use roomkeeper_admin::Method::Get;
-use roomkeeper_admin::{Continuation, Note, Route, Routes, require_role};
 use roomkeeper_auth::Role;
 use roomkeeper_net::Party;
 use roomkeeper_owner::audit::Act;
@@ -16,6 +14,8 @@ use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::UserId;
 
+use super::Method::Get;
+use super::{Continuation, Note, Route, Routes, require_role};
 use crate::edge::Edge;
 use crate::http::credentials::{self, find_key, said};
 use crate::http::redirect::check_parameters;

@@ -8,8 +8,6 @@ use axum::Json;
 use axum::extract::{Extension, Path, Query, State};
 use axum::http::StatusCode;
 use bytes::Bytes;
-use roomkeeper_admin::Method::{Delete, Get, Put};
-use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{BackupHandler, Node, RecordTable, Records};
 use roomkeeper_owner::Rooms;
@@ -18,7 +16,9 @@ use roomkeeper_types::RoomName;
 use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
+use super::Method::{Delete, Get, Put};
 use super::own_rooms;
+use super::{Note, Refused, Route, Routes};
 
 const TABLE: RecordTable = RecordTable::Limits;
 /// The limit of each user's own rooms, until an operator changes it.

@@ -1,11 +1,15 @@
 //! The admin API: what only operators may see and do. `guard` checks each request before it reaches these routes.
+//!
+//! There is one way to add a route, also for other crates: a [`Route`] declares who may use it, and [`Routes`] pairs it with its handler.
 
 mod apps;
 mod guard;
 pub mod limits;
 mod own_rooms;
 mod place;
+mod response;
 mod revocations;
+mod route;
 mod sizes;
 pub mod trash;
 mod verification;
@@ -15,16 +19,18 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::{Extension, Path, Query, State};
 use axum::http::StatusCode;
-use roomkeeper_admin::Method::{Delete, Get, Post, Put};
-use roomkeeper_admin::{Note, Refused, Route, Routes, require_role};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{LostShard, Node, OperateError, Operation, ProofKey, Recorded, Told, Upgrade};
 use roomkeeper_sandbox::Options;
 use roomkeeper_types::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
+use Method::{Delete, Get, Post, Put};
+
 pub(crate) use guard::guarded;
+pub use response::{Continuation, Note, Refused, require_role};
 pub use revocations::{Revoke, Revoked};
+pub use route::{Method, Route, Routes};
 
 const EVENTS: Route =
     Route::new(Get, "/v1/events", Role::Viewer, "This node's events, after the one with this number.")

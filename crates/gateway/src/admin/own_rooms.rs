@@ -7,8 +7,6 @@ use axum::body::{Body, to_bytes};
 use axum::extract::{Extension, Path, State};
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
-use roomkeeper_admin::Method::{Delete, Put};
-use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Behalf, Identity, Role};
 use roomkeeper_owner::{Call, Deadline, Failure, LocalRoom, Rooms};
 use roomkeeper_protocol::{Error, decode_error_json, decode_options_json};
@@ -17,6 +15,8 @@ use roomkeeper_types::{OptionsChange, RoomName, UserId};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::Method::{Delete, Put};
+use super::{Note, Refused, Route, Routes};
 use crate::http::show::OptionsBody;
 
 /// Longest response of the room's owner.

@@ -5,13 +5,14 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use roomkeeper_admin::Method::Get;
-use roomkeeper_admin::{Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::Node;
 use roomkeeper_types::{RoomName, ShardId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
+
+use super::Method::Get;
+use super::{Refused, Route, Routes};
 
 /// How long to wait for the shard that knows where the room is.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -2,12 +2,13 @@
 
 use axum::Json;
 use axum::extract::{Extension, State};
-use roomkeeper_admin::Method::{Delete, Get, Post};
-use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Revocation, Role, Subject};
 use roomkeeper_cluster::{Node, OperateError};
 use roomkeeper_types::{NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
+
+use super::Method::{Delete, Get, Post};
+use super::{Note, Refused, Route, Routes};
 
 /// How long the revocation of a token or key is kept if the lifetime of tokens is unknown, in milliseconds: a year.
 const KEPT_MS: u64 = 365 * 24 * 3_600_000;

@@ -2,12 +2,13 @@
 
 use axum::Json;
 use axum::extract::{Query, State};
-use roomkeeper_admin::Method::Get;
-use roomkeeper_admin::{Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{LargestRooms, Node};
 use roomkeeper_types::LifeId;
 use serde::Deserialize;
+
+use super::Method::Get;
+use super::{Refused, Route, Routes};
 
 const LIMIT_DEFAULT: u16 = 20;
 

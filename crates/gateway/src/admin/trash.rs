@@ -6,8 +6,6 @@ use axum::Json;
 use axum::extract::{Extension, Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use roomkeeper_admin::Method::{Delete, Get, Post, Put};
-use roomkeeper_admin::{Continuation, Note, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::Node;
 use roomkeeper_owner::Rooms;
@@ -17,6 +15,9 @@ use roomkeeper_types::{LifeId, RoomName, UserId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
+
+use super::Method::{Delete, Get, Post, Put};
+use super::{Continuation, Note, Refused, Route, Routes};
 
 const LIMIT_DEFAULT: usize = 100;
 

@@ -2,12 +2,13 @@
 
 use axum::Json;
 use axum::extract::{Query, State};
-use roomkeeper_admin::Method::{Get, Post};
-use roomkeeper_admin::{Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{FileCheck, Node, Verification};
 use roomkeeper_types::ShardId;
 use serde::Deserialize;
+
+use super::Method::{Get, Post};
+use super::{Refused, Route, Routes};
 
 const SHOW: Route = Route::new(
     Get,

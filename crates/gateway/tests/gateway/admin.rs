@@ -7,10 +7,10 @@ use std::time::Duration;
 use axum::extract::{Path, Query};
 use axum::{Extension, Json};
 use http::{Method, StatusCode};
-use roomkeeper_admin::Method::{Delete, Get, Post, Put};
-use roomkeeper_admin::{Note, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_gateway::Gateway;
+use roomkeeper_gateway::admin::Method::{Delete, Get, Post, Put};
+use roomkeeper_gateway::admin::{Note, Route, Routes};
 use roomkeeper_identity::Access;
 use roomkeeper_owner::{Hub, is_in_client_task};
 use roomkeeper_types::NodeId;
@@ -25,7 +25,7 @@ use crate::common::{Cluster, Log, PATIENCE, Rest, apps, config, open_access, uui
 
 const CHANGE: (&str, &str) = ("roomkeeper-admin", "1");
 
-pub(crate) fn route(method: roomkeeper_admin::Method, path: &'static str) -> Route {
+pub(crate) fn route(method: roomkeeper_gateway::admin::Method, path: &'static str) -> Route {
     Route::new(method, path, Role::Viewer, "")
 }
 

@@ -6,11 +6,11 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use bytes::Bytes;
-use roomkeeper_admin::Method::{Delete, Post, Put};
-use roomkeeper_admin::{Continuation, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_backup::{Cut, Service};
 use roomkeeper_cluster::Node;
+use roomkeeper_gateway::admin::Method::{Delete, Post, Put};
+use roomkeeper_gateway::admin::{Continuation, Refused, Route, Routes};
 use roomkeeper_types::{ClusterId, Timestamp};
 use serde::Deserialize;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
-use roomkeeper_admin::Routes;
 use roomkeeper_apps::Service;
 use roomkeeper_cluster::{JobKind, JobRegistry, Node, RecordTable, Records, pause};
+use roomkeeper_gateway::admin::Routes;
 use roomkeeper_outbound::Client;
 use roomkeeper_owner::{Check, Checks};
 use tokio::sync::watch;

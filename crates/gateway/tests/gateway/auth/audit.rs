@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use roomkeeper_admin::{Method, Routes};
 use roomkeeper_gateway::Gateway;
+use roomkeeper_gateway::admin::{Method, Routes};
 use roomkeeper_owner::Hub;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
