@@ -5,9 +5,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::{Path, Request, State};
+use axum::middleware::map_response;
 use axum::response::Response;
+use axum::routing::{get, post};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryFutureExt, TryStreamExt};
@@ -25,21 +28,38 @@ use roomkeeper_owner::Rooms;
 use roomkeeper_owner::host::{Owned, Route};
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_relay::link::frames;
-use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, coalesce, silence};
+use roomkeeper_relay::link::{
+    CHANNEL_PATH, FILES_PATH, LINK_WINDOW, Lane, MIRRORS_PATH, PROTOCOL, SUMMARIES_PATH, coalesce, frames,
+    silence,
+};
+use roomkeeper_relay::{BLOCK_COPIES_PATH, SEARCHED_ROOMS_PATH};
 use roomkeeper_types::ShardId;
 
 use crate::edge::Edge;
 use crate::http::credentials::{self, Caller, Credentials};
 use crate::http::response::{Rejection, misdirected};
+use crate::http::{search, users};
 use crate::metrics::ConnectionKind;
-use crate::routes;
-use crate::serve::hide_tokens;
+use crate::{centrifuge, files, routes};
 
 /// Longest head of a request, which may have a client's token and a node's voucher for it.
 const HEAD_BYTES: u32 = 128 << 10;
 /// The other node pings twice a second, so a shorter `ping_interval` counts as this one.
 const PING_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// The paths on another node's link.
+fn paths(edge: Arc<Edge>) -> Router {
+    let channels = Router::new()
+        .route(CHANNEL_PATH, post(channel))
+        .route(&format!("{MIRRORS_PATH}/{{shard}}"), post(mirror))
+        .route(&format!("{SUMMARIES_PATH}/{{shard}}"), post(summaries))
+        .route(&format!("{FILES_PATH}/{{room}}"), post(files::relayed_step))
+        .route(SEARCHED_ROOMS_PATH, post(search::index_announced))
+        .route(&format!("{BLOCK_COPIES_PATH}/{{shards}}"), post(users::store_copies))
+        .merge(centrifuge::link_paths())
+        .with_state(edge.clone());
+    routes::client(edge, get(accept)).merge(channels).layer(map_response(routes::word_refusal))
+}
 
 /// `GET /v1/link`: upgrades another node's connection.
 pub(crate) async fn accept(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
@@ -83,10 +103,10 @@ async fn serve(edge: &Arc<Edge>, upgrade: OnUpgrade, peer: Peer) -> io::Result<(
     let io = upgraded.ok_or_else(|| io::Error::other("it sent data before the upgrade"))?.io;
     let progress = Progress::new(io.inner().traffic());
     let (socket, flusher) = coalesce(io.into_inner());
-    let router = TowerToHyperService::new(routes::link(edge.clone()));
+    let router = TowerToHyperService::new(paths(edge.clone()));
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
-        hide_tokens(request.headers_mut());
+        routes::hide_tokens(request.headers_mut());
         router.call(request).map_ok(|response| response.map(without_empty_chunks))
     });
     let connection = http2::Builder::new(ClientTasks(edge.rooms.clone()))
@@ -138,7 +158,7 @@ impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for Client
 }
 
 /// `POST /v1/channel`: the request's body has commands, and the response's has replies and pushes.
-pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
+async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
     let (parts, body) = request.into_parts();
     let principal = vouched_for(&edge.rooms, &parts)?;
     let chunks = edge.rooms.serve_channel(principal, edge.clients.clone(), received_frames(&edge, body));
@@ -150,7 +170,7 @@ pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> 
 }
 
 /// `POST /v1/mirrors/{shard}`: another node mirrors rooms of a shard.
-pub(crate) async fn mirror(
+async fn mirror(
     State(edge): State<Arc<Edge>>,
     Path(shard): Path<ShardId>,
     request: Request,
@@ -159,7 +179,7 @@ pub(crate) async fn mirror(
 }
 
 /// `POST /v1/summaries/{shard}`: another node follows summaries of a shard.
-pub(crate) async fn summaries(
+async fn summaries(
     State(edge): State<Arc<Edge>>,
     Path(shard): Path<ShardId>,
     request: Request,

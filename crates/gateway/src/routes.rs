@@ -6,25 +6,25 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::to_bytes;
 use axum::extract::{MatchedPath, Request, State};
-use axum::middleware::{Next, from_fn_with_state, map_response};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, delete, get, head, post, put};
+use axum::routing::{MethodRouter, any, delete, get, head, post, put};
 use http::header::{
-    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
+    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, LOCATION, RETRY_AFTER, SEC_WEBSOCKET_PROTOCOL,
+    WWW_AUTHENTICATE,
 };
-use http::{HeaderName, Method, StatusCode, request};
+use http::{HeaderMap, HeaderName, Method, StatusCode, request};
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_owner::metrics::{Asked, Outcome, ServedBy};
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
-use roomkeeper_relay::link::{CHANNEL_PATH, FILES_PATH, LINK_PATH, MIRRORS_PATH, SUMMARIES_PATH};
-use roomkeeper_relay::{BLOCK_COPIES_PATH, SEARCHED_ROOMS_PATH};
+use roomkeeper_relay::link::LINK_PATH;
 use roomkeeper_relay::{CONNECTION_HEADER, USER_HEADER};
 use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
 use tokio::time::Instant;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 use crate::admin::{Routes, guarded};
-use crate::centrifuge::{self, Centrifuge, CentrifugeConfig};
+use crate::centrifuge::{self, API_KEY_HEADER, Centrifuge, CentrifugeConfig};
 use crate::edge::Edge;
 use crate::files::{self, FILE, UPLOAD, UPLOADS, UPLOADS_SLASH, download, tus};
 use crate::http::commands::Form;
@@ -37,7 +37,7 @@ use crate::http::{
 };
 use crate::origins::check_near;
 use crate::socket::handshake;
-use crate::{events, fallback, link};
+use crate::{events, fallback};
 
 const ROOMS: &str = "/v1/rooms";
 const ROOM: &str = "/v1/rooms/{room}";
@@ -69,13 +69,13 @@ const CENTRIFUGE_OLDER_API: &str = "/api";
 const SESSIONS: &str = "/v1/sessions/{kind}";
 const SESSION: &str = "/v1/session";
 
-/// The client listener's paths.
-pub(crate) fn client(edge: Arc<Edge>) -> Router {
+/// The client listener's paths. `accept_link` comes from the caller, because a link serves these paths too.
+pub(crate) fn client(edge: Arc<Edge>, accept_link: MethodRouter<Arc<Edge>>) -> Router {
     commands::route(Router::new())
         .route("/v1/cluster", get(show::map_for_clients))
         .merge(sign_in_paths())
         .route(SOCKET, get(handshake::multiplexed))
-        .route(LINK_PATH, get(link::accept))
+        .route(LINK_PATH, accept_link)
         .route(ROOMS, get(show::list))
         .route(SEARCH, post(search::across_rooms))
         .route(UNREAD, post(badges::count))
@@ -136,25 +136,22 @@ pub(crate) fn centrifuge(edge: &Arc<Edge>, config: Option<CentrifugeConfig>) -> 
         .with_state(Arc::new(Centrifuge { edge: edge.clone(), config, subscribing: Default::default() }))
 }
 
-/// The paths on another node's link.
-pub(crate) fn link(edge: Arc<Edge>) -> Router {
-    let channels = Router::new()
-        .route(CHANNEL_PATH, post(link::channel))
-        .route(&format!("{MIRRORS_PATH}/{{shard}}"), post(link::mirror))
-        .route(&format!("{SUMMARIES_PATH}/{{shard}}"), post(link::summaries))
-        .route(&format!("{FILES_PATH}/{{room}}"), post(files::relayed_step))
-        .route(SEARCHED_ROOMS_PATH, post(search::index_announced))
-        .route(&format!("{BLOCK_COPIES_PATH}/{{shards}}"), post(users::store_copies))
-        .merge(centrifuge::link_paths())
-        .with_state(edge.clone());
-    client(edge).merge(channels).layer(map_response(word_refusal))
-}
-
 /// The admin port's paths, with those that the binary adds.
 pub(crate) fn admin(edge: Arc<Edge>, added: Routes, is_on_loopback: bool) -> Router {
     guarded(edge.clone(), added, is_on_loopback)
         .merge(sign_in_paths().with_state(edge.clone()))
         .merge(health(edge))
+}
+
+/// Keeps tokens out of debug output of a request's headers.
+pub(crate) fn hide_tokens(headers: &mut HeaderMap) {
+    for (name, value) in headers.iter_mut() {
+        if [AUTHORIZATION, SEC_WEBSOCKET_PROTOCOL].contains(name)
+            || [CONNECTION_HEADER, API_KEY_HEADER].contains(&name.as_str())
+        {
+            value.set_sensitive(true);
+        }
+    }
 }
 
 /// The sign-in paths. They need no authentication, because their callers have no token yet.
@@ -405,5 +402,22 @@ async fn check_client(State(edge): State<Arc<Edge>>, request: Request, next: Nex
             next.run(request).await
         }
         Err(error) => refused(&error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderValue;
+
+    use super::*;
+
+    #[test]
+    fn tokens_in_headers_are_not_shown_by_debug() {
+        let mut headers = HeaderMap::new();
+        headers.insert(AUTHORIZATION, HeaderValue::from_static("Bearer canary"));
+        headers.append(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static("roomkeeper.v1.json"));
+        headers.append(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static("roomkeeper.token.canary"));
+        hide_tokens(&mut headers);
+        assert!(!format!("{headers:?}").contains("canary"));
     }
 }

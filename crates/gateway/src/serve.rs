@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::header::{AUTHORIZATION, CONNECTION, SEC_WEBSOCKET_PROTOCOL};
-use ::http::{HeaderMap, HeaderValue, StatusCode};
+use ::http::header::CONNECTION;
+use ::http::{HeaderValue, StatusCode};
 use axum::Router;
 use axum::middleware::map_response;
+use axum::routing::get;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use hyper::body::Incoming;
@@ -28,7 +29,6 @@ use roomkeeper_owner::host::Host;
 use roomkeeper_owner::limits::Peer;
 use roomkeeper_owner::metrics::Limit;
 use roomkeeper_owner::{GatewayConfig, Hub, Rooms};
-use roomkeeper_relay::CONNECTION_HEADER;
 use roomkeeper_sandbox::Options as AppOptions;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -36,14 +36,14 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::Routes;
-use crate::centrifuge::{API_KEY_HEADER, CentrifugeConfig};
+use crate::centrifuge::CentrifugeConfig;
 use crate::centrifuge_table::CentrifugeTable;
 use crate::edge::Edge;
 use crate::fallback_table::FallbackTable;
 use crate::http::HeadTimer;
 use crate::metrics::{ConnectionKind, Metrics};
 use crate::origins::Origins;
-use crate::routes;
+use crate::{link, routes};
 
 /// Read buffer of a connection before it is a socket; also the longest head of a request.
 const HTTP_BUFFER: usize = 64 << 10;
@@ -210,7 +210,7 @@ impl Gateway {
         Box::pin(async move {
             listener.local_addr()?;
             let _background = spawn_background(&edge, services);
-            let router = routes::client(edge.clone())
+            let router = routes::client(edge.clone(), get(link::accept))
                 .merge(routes::centrifuge(&edge, centrifuge))
                 .merge(pages.for_clients);
             accept_until(&edge, (listener, Port::Client), edge.rooms.host().take_relays(), router, shutdown)
@@ -305,23 +305,12 @@ async fn accept_until(
     }
 }
 
-/// Keeps tokens out of debug output of a request's headers.
-pub(crate) fn hide_tokens(headers: &mut HeaderMap) {
-    for (name, value) in headers.iter_mut() {
-        if [AUTHORIZATION, SEC_WEBSOCKET_PROTOCOL].contains(name)
-            || [CONNECTION_HEADER, API_KEY_HEADER].contains(&name.as_str())
-        {
-            value.set_sensitive(true);
-        }
-    }
-}
-
 async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, router: Router) {
     let service = TowerToHyperService::new(router);
     let answering = edge.clone();
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
-        hide_tokens(request.headers_mut());
+        routes::hide_tokens(request.headers_mut());
         let (answer, edge, peer) = (service.call(request), answering.clone(), peer.clone());
         async move {
             let mut answer = answer.await?;
@@ -376,19 +365,4 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
 fn is_stalled(error: &hyper::Error) -> bool {
     let source = std::error::Error::source(error).and_then(|source| source.downcast_ref::<io::Error>());
     source.is_some_and(|error| error.kind() == io::ErrorKind::TimedOut)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tokens_in_headers_are_not_shown_by_debug() {
-        let mut headers = HeaderMap::new();
-        headers.insert(AUTHORIZATION, HeaderValue::from_static("Bearer canary"));
-        headers.append(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static("roomkeeper.v1.json"));
-        headers.append(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static("roomkeeper.token.canary"));
-        hide_tokens(&mut headers);
-        assert!(!format!("{headers:?}").contains("canary"));
-    }
 }
