@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::stream::{StreamExt, iter};
 use parking_lot::Mutex;
 use roomkeeper_auth::Identity;
-use roomkeeper_owner::host::{Owned, Route, Tenure, View};
+use roomkeeper_host::{Owned, Route, Tenure, View};
 use roomkeeper_owner::{Rooms, publish_of};
 use roomkeeper_protocol::ErrorCode;
 use roomkeeper_room::RowsError;

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_auth::Identity;
+use roomkeeper_host::{Deadline, Owned, errors};
 use roomkeeper_net::{Backoff, Jitter};
-use roomkeeper_owner::host::Owned;
-use roomkeeper_owner::{Call, Deadline, Failure, LocalRoom, Rooms, errors};
+use roomkeeper_owner::{Call, LocalRoom, Rooms};
 use roomkeeper_protocol::Publish;
+use roomkeeper_relay::Failure;
 use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep};
 

@@ -1,4 +1,4 @@
-//! Decides when an [isolated](roomkeeper_owner::host::Host::is_isolated) node disconnects a client that it has failed to serve.
+//! Decides when an [isolated](roomkeeper_host::Host::is_isolated) node disconnects a client that it has failed to serve.
 //!
 //! The node cannot tell whether the other nodes are cut off or dead. So it sends its clients away quickly only once. Clients that connect
 //! during the isolation may have found no better node, and leave at a low, fixed rate.

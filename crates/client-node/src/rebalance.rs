@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use roomkeeper_owner::host::{Clients, NodeClients};
+use roomkeeper_host::{Clients, NodeClients};
 use roomkeeper_types::NodeId;
 use tokio::time::sleep;
 

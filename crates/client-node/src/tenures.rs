@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_owner::host::{Host, Tenure};
-use roomkeeper_owner::router::route_after;
+use roomkeeper_host::router::route_after;
+use roomkeeper_host::{Host, Tenure};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 

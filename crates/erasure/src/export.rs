@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::{Stream, stream};
 use roomkeeper_cluster::Ownership;
 use roomkeeper_owner::Rooms;
+use roomkeeper_transfer::read_for_export;
 use roomkeeper_types::{ShardId, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
@@ -100,7 +101,7 @@ impl PageRequest for Request {
         let read = walk::paced_page((&owned, rooms.reads()), self.from, Collector::new(self.user)).await;
         let (Collector { mut lines, objects, .. }, next) = read.map_err(|error| error.to_string())?;
         for (room, piece) in objects {
-            let bytes = rooms.read_for_export(&piece).await;
+            let bytes = read_for_export(rooms, &piece).await;
             let bytes = bytes.map_err(|error| format!("room {room}: {}", error.message))?;
             let write = move || {
                 piece_lines(&room, piece.file, piece.position, &bytes)

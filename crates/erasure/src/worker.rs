@@ -12,7 +12,8 @@ use roomkeeper_cluster::{
     Completion, JobKind, Node, OperateError, Ownership, RecordTable, Route, SubmitError,
 };
 use roomkeeper_export::removals::erased_event;
-use roomkeeper_owner::{Call, Deadline, Rooms, publish_of};
+use roomkeeper_host::Deadline;
+use roomkeeper_owner::{Call, Rooms, publish_of};
 use roomkeeper_protocol::ErrorCode;
 use roomkeeper_room::{
     Command, Delete, Due, Erase, Membership, MembershipChange, Outcome, Refusal, RowsError,

@@ -22,11 +22,11 @@ use hyper::service::{Service, service_fn};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use roomkeeper_host::{Owned, Route};
 use roomkeeper_identity::Principal;
+use roomkeeper_limits::Peer;
 use roomkeeper_net::Progress;
 use roomkeeper_owner::Rooms;
-use roomkeeper_owner::host::{Owned, Route};
-use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_relay::link::{
     CHANNEL_PATH, FILES_PATH, LINK_WINDOW, Lane, MIRRORS_PATH, PROTOCOL, SUMMARIES_PATH, coalesce, frames,

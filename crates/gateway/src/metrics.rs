@@ -1,10 +1,10 @@
-//! Metrics of connections and sockets. Those of commands, limits and fan-out are in the crate `owner`.
+//! Metrics of connections and sockets. Those of commands, limits and fan-out are in the crate `host`.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
-use roomkeeper_owner::label;
-use roomkeeper_owner::metrics::Table;
+use roomkeeper_host::label;
+use roomkeeper_host::metrics::Table;
 use roomkeeper_protocol::CloseCode;
 
 label! {

@@ -14,8 +14,8 @@ use http::header::{
     WWW_AUTHENTICATE,
 };
 use http::{HeaderMap, HeaderName, Method, StatusCode, request};
-use roomkeeper_owner::limits::Peer;
-use roomkeeper_owner::metrics::{Asked, Outcome, ServedBy};
+use roomkeeper_host::metrics::{Asked, Outcome, ServedBy};
+use roomkeeper_limits::Peer;
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
 use roomkeeper_relay::link::LINK_PATH;
 use roomkeeper_relay::{CONNECTION_HEADER, USER_HEADER};

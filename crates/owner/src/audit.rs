@@ -16,13 +16,10 @@ use bytes::Bytes;
 use roomkeeper_auth::{Identity, Role};
 use roomkeeper_cluster::Clock;
 use roomkeeper_fair::Mutex;
-use roomkeeper_room::RoomOptions;
 use roomkeeper_types::{MessageId, NodeId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
-
-use crate::config::GatewayConfig;
 
 /// Records that wait for the room's owner. Later ones are in the node's log only.
 const WAITING_MAX: usize = 1_024;
@@ -35,8 +32,6 @@ const DELETIONS_MAX: usize = 500;
 const WINDOW: Duration = Duration::from_secs(600);
 /// Longest pause between two checks for records that were left out.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
-/// Bytes of records that the room keeps.
-const ROOM_BYTES_MAX: u64 = 1 << 30;
 /// Longest request line and note. The rest is cut off.
 const TEXT_MAX: usize = 1_000;
 
@@ -103,7 +98,7 @@ pub fn room_label(room: &RoomName) -> String {
 
 impl Act {
     /// A successful request about a room, written as its HTTP request also if it came over a socket.
-    pub(crate) fn on_room(method: &str, room: &RoomName, by: &Identity, from: Option<IpAddr>) -> Self {
+    pub fn on_room(method: &str, room: &RoomName, by: &Identity, from: Option<IpAddr>) -> Self {
         let request = format!("{method} /v1/rooms/{}", room_label(room));
         Self { request, user: Some(by.user().clone()), role: by.role(), from, status: 200, note: None }
     }
@@ -216,7 +211,7 @@ impl Audit {
     }
 
     /// Records the deletion of a room, or a change of its options, which may delete messages.
-    pub(crate) fn record_deletion(&self, act: Act) {
+    pub fn record_deletion(&self, act: Act) {
         act.log();
         let mut state = self.state.lock();
         self.report_left_out(&mut state);
@@ -255,17 +250,6 @@ impl Audit {
     /// That many of the oldest records do not wait any more.
     pub(crate) fn done(&self, count: usize) {
         self.state.lock().waiting.drain(..count);
-    }
-}
-
-/// What the room is created with.
-pub(crate) fn room_options(config: &GatewayConfig) -> RoomOptions {
-    let retain_ms = u64::try_from(config.audit_retain.as_millis()).unwrap_or(u64::MAX);
-    RoomOptions {
-        retain_ms: Some(retain_ms),
-        retain_bytes: Some(ROOM_BYTES_MAX),
-        presence: false,
-        ..RoomOptions::default()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_host::Deadline;
 use roomkeeper_identity::node_identity;
 use roomkeeper_net::{Backoff, Jitter};
 use roomkeeper_protocol::ErrorCode;
@@ -10,7 +11,7 @@ use roomkeeper_relay::Failure;
 use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep};
 
-use crate::call::{Call, Deadline};
+use crate::call::Call;
 use crate::local::publish_of;
 use crate::rooms::Rooms;
 

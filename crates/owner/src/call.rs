@@ -1,77 +1,18 @@
 //! Brings one operation to its room's owner, and follows the room when it moves.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_host::{Deadline, Owner, Route, Tenure, errors};
 use roomkeeper_identity::forbidden;
+use roomkeeper_limits::{Exceeded, Priority, Queue, Slot};
 use roomkeeper_protocol::{Error, ErrorCode, OwnerHint, Publish};
 use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
 use roomkeeper_types::{RoomName, ShardId, UserId};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
-use crate::config::GatewayConfig;
-use crate::errors;
-use crate::host::{Owner, Route, Tenure};
-use crate::limits::{Exceeded, Priority, Queue, Slot};
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
-use crate::router::route_after;
-
-/// How long an owner that has a successor may still take to answer. It may be paused, or dead.
-pub const FORMER_OWNER_GRACE: Duration = Duration::from_millis(400);
-/// An owner that has not answered after this time is probed for signs of life.
-const PROBE_AFTER: Duration = Duration::from_secs(1);
-
-/// When an operation is given up. It is set once, when the operation arrives; retries and relays get the time that is left.
-#[derive(Debug, Clone, Copy)]
-pub struct Deadline {
-    /// The end of the wait for a room's owner. Never after `reply`.
-    pub owner: Instant,
-    /// When the client is told `timeout`.
-    pub reply: Instant,
-}
-
-impl Deadline {
-    /// For a publish that arrived with this `timeout_ms`.
-    #[must_use]
-    pub fn of_publish(config: &GatewayConfig, arrived: Instant, timeout_ms: Option<u64>) -> Self {
-        let reply = arrived + timeout_ms.map_or(config.command_timeout, Duration::from_millis);
-        Self { owner: reply.min(arrived + config.hold), reply }
-    }
-
-    /// For any other command.
-    #[must_use]
-    pub fn of_command(config: &GatewayConfig, arrived: Instant) -> Self {
-        let owner = arrived + config.hold;
-        Self { owner, reply: owner + config.command_timeout }
-    }
-
-    /// Moves the deadline to `end`, if that is earlier.
-    #[must_use]
-    pub fn capped(self, end: Instant) -> Self {
-        Self { owner: self.owner.min(end), reply: self.reply.min(end) }
-    }
-
-    /// Whether there is time to look for another owner.
-    pub fn allows_retry(self) -> bool {
-        Instant::now() < self.owner
-    }
-
-    /// Waits in a queue for up to two thirds of the time that is left; `None` after that. The wait is added to the time for reaching the
-    /// owner, so that no admitted request is wasted.
-    pub async fn queue<T>(&mut self, entering: impl Future<Output = T>) -> Option<T> {
-        let queued = Instant::now();
-        let entered = timeout_at(queued + (self.reply - queued) * 2 / 3, entering).await.ok()?;
-        self.owner = self.reply.min(self.owner + queued.elapsed());
-        Some(entered)
-    }
-
-    /// The error when no owner has served the operation in time.
-    fn missed(self) -> Error {
-        if Instant::now() >= self.reply { errors::timed_out() } else { errors::no_owner() }
-    }
-}
 
 /// How an operation is brought to a room's owner.
 #[derive(Debug, Clone, Copy)]
@@ -214,7 +155,7 @@ impl Rooms {
         timeout_at(deadline.reply, attempts).await.unwrap_or_else(|_| Err(errors::timed_out().into()))
     }
 
-    /// The owner for a call's next attempt, as [`Router::route`](crate::router::Router::route).
+    /// The owner for a call's next attempt, as [`Router::route`](roomkeeper_host::router::Router::route).
     pub async fn route(&self, call: &Call<'_>) -> Route {
         let mut found = self.router.find(call.room).await;
         // After a failed attempt, the room may be in another shard.
@@ -255,32 +196,6 @@ impl Rooms {
     ) -> Result<Option<Slot>, Exceeded> {
         let Some(queue) = self.read_queue(room, *deadline).await else { return Ok(None) };
         deadline.queue(queue.enter(priority, user.cloned())).await.map(Some).ok_or_else(|| queue.refuse())
-    }
-
-    /// Waits for another node, unless it is silent or the room has had a newer owner for a while.
-    pub(crate) async fn relay<T>(
-        &self,
-        owner: &Owner,
-        relaying: impl Future<Output = Relayed<T>>,
-    ) -> Relayed<T> {
-        let replaced = async {
-            route_after(self.host.as_ref(), owner.shard, owner.epoch).await;
-            sleep(FORMER_OWNER_GRACE).await;
-        };
-        let silent = async {
-            sleep(PROBE_AFTER).await;
-            self.probes.watch(owner).ended().await;
-        };
-        let relayed = tokio::select! {
-            biased;
-            relayed = relaying => relayed,
-            () = replaced => Err(RelayError::Unanswered("the room has another owner".to_owned())),
-            () = silent => Err(RelayError::Unanswered("it gives no sign of life".to_owned())),
-        };
-        if let Err(error @ (RelayError::Unsent(_) | RelayError::Unanswered(_))) = &relayed {
-            tracing::info!(node = owner.node.0, %error, "cannot relay");
-        }
-        relayed
     }
 
     /// Publishes as `identity`, for which this node vouches. An owner that cannot be reached is not waited for: the caller retries,

@@ -11,6 +11,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
+use roomkeeper_delivery::fanout::{Membership, Ready, SharedPush};
+use roomkeeper_delivery::mirror_wire::{
+    self, Change, End, FeedId, JoinAsk, JoinId, PageAsk, Refusal, Report, Request, Resume,
+};
+use roomkeeper_delivery::subscription::{
+    PresenceRules, Recipient, Subscription, Subscriptions, Turn, page_for_mirror,
+};
+use roomkeeper_host::{Owned, errors};
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{Error, ErrorCode, From, Isolation, JoinOk};
 use roomkeeper_relay::link::frames::BATCH_BYTES;
@@ -20,17 +28,9 @@ use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
 use tokio::time::sleep;
 
-use crate::errors;
-use crate::fanout::{Membership, Ready, SharedPush};
-use crate::host::Owned;
 use crate::local::LocalRoom;
-use crate::mirror_wire::{
-    self, Change, End, FeedId, JoinAsk, JoinId, PageAsk, Refusal, Report, Request, Resume,
-};
+use crate::opened::{Opened, Position};
 use crate::rooms::Rooms;
-use crate::subscription::{
-    Opened, Position, PresenceRules, Recipient, Subscription, Subscriptions, Turn, page_for_mirror,
-};
 
 /// Most frames that wait for the stream to another node.
 const FRAMES_MAX: usize = 16;
@@ -244,7 +244,7 @@ impl Feeder {
 
     async fn turn(&mut self, feed: FeedId) {
         let Some(subscription) = self.subscriptions.get_mut(feed.0) else { return };
-        let turn = subscription.turn(&self.rooms).await;
+        let turn = subscription.turn(&*self.rooms).await;
         self.subscriptions.requeue(feed.0, &turn);
         match turn {
             Ok(Turn::Push(push) | Turn::Page(push, _)) => {
@@ -337,7 +337,7 @@ impl Feeder {
         };
         left.iter().for_each(|join| drop(feed.members.remove(join)));
         if let Some(rules) = feed.presence.as_mut().filter(|_| !entered.is_empty()) {
-            rules.refresh(&self.rooms, &self.owned, feed.life).await;
+            rules.refresh(&*self.rooms, &self.owned, feed.life).await;
         }
         for (join, member) in entered {
             let Some(rules) = feed.presence else { break };
@@ -357,7 +357,9 @@ impl Feeder {
         let feed = feed.map(|feed| (self.room(feed.room.clone()), feed.access));
         self.inputs.reads.spawn(async move {
             let page = match feed {
-                Some((room, access)) => page_for_mirror(&room, access, ask).await,
+                Some((room, access)) => {
+                    page_for_mirror(&*room.rooms, (&room.owned, &room.name), access, ask).await
+                }
                 // The subscription learns why the feed has ended.
                 None => Err(errors::no_owner()),
             };

@@ -5,17 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use roomkeeper_auth::{Identity, LinkHolder};
+use roomkeeper_host::file_wire::{Answer, Parcel, Read, Request, Step};
+use roomkeeper_host::{Deadline, Owner, errors};
 use roomkeeper_identity::invalid;
+use roomkeeper_limits::Priority;
 use roomkeeper_protocol::{Error, Links, LinksOk};
 use roomkeeper_relay::Failure;
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 
-use crate::call::{Attempt, Call, CallError, Deadline};
-use crate::errors;
-use crate::files::{Answer, Parcel, Read, Request, Step};
-use crate::host::Owner;
-use crate::limits::Priority;
+use crate::call::{Attempt, Call, CallError};
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
 

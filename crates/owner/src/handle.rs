@@ -6,20 +6,19 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::fanout::MemberId;
+use roomkeeper_delivery::subscription::{Recipient, Subscription};
+use roomkeeper_delivery::views::{ViewId, Viewer, WatchGuard};
+use roomkeeper_host::metrics::Limit;
+use roomkeeper_host::{Deadline, Owned, errors};
+use roomkeeper_limits::{Pause, Payer};
 use roomkeeper_protocol::{Command, Effect, Error, From as Start, Isolation, Join, JoinOk, Publish, Reply};
 use roomkeeper_room::Outcome;
 use roomkeeper_types::LifeId;
 use tokio::time::{Instant, timeout};
 
-use crate::app_runtime::{ViewId, Viewer, WatchGuard};
-use crate::call::Deadline;
-use crate::errors;
-use crate::fanout::MemberId;
-use crate::host::Owned;
-use crate::limits::{Pause, Payer};
 use crate::local::{LocalRoom, Proposal};
-use crate::metrics::Limit;
-use crate::subscription::{Opened, Recipient, Subscription};
+use crate::opened::Opened;
 
 /// How long a search may hold up the commands behind it. After that it continues in its own task.
 const SEARCH_HOLD_UP_MAX: Duration = Duration::from_millis(5);

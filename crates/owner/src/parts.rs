@@ -3,7 +3,14 @@
 use std::sync::Arc;
 
 use roomkeeper_cluster::Reads;
+use roomkeeper_delivery::fanout::Hub;
+use roomkeeper_host::Host;
+use roomkeeper_host::metrics::Metrics;
+use roomkeeper_host::probes::Probes;
+use roomkeeper_host::router::Router;
 use roomkeeper_identity::Access;
+use roomkeeper_limits::customers::Customers;
+use roomkeeper_limits::{Admission, Limiter};
 use roomkeeper_net::Connections;
 use roomkeeper_relay::Peers;
 use roomkeeper_telemetry::Tracer;
@@ -12,14 +19,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::audit::Audit;
 use crate::checks::Checks;
-use crate::customers::Customers;
-use crate::fanout::Hub;
-use crate::host::Host;
-use crate::limits::{Admission, Limiter};
-use crate::metrics::Metrics;
-use crate::probes::Probes;
 use crate::rooms::Rooms;
-use crate::router::Router;
 use crate::search::Searches;
 
 impl Rooms {

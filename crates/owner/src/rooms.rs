@@ -10,16 +10,25 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use roomkeeper_cluster::Reads;
+use roomkeeper_delivery::fanout::Hub;
+use roomkeeper_delivery::subscription::Resources;
+use roomkeeper_delivery::summaries::wire;
 use roomkeeper_fair::QueuedTask;
+use roomkeeper_host::config::GatewayConfig;
+use roomkeeper_host::metrics::Metrics;
+use roomkeeper_host::probes::Probes;
+use roomkeeper_host::router::{Router, spread};
+use roomkeeper_host::{Host, Owned, Route, Tenure, read_in_time};
 use roomkeeper_identity::Access;
+use roomkeeper_limits::customers::{Customers, Exchange, LocalNode, Nodes};
+use roomkeeper_limits::{Admission, Limiter};
 use roomkeeper_net::{ConnectionLimits, Connections, Party};
 use roomkeeper_objects::FileStore;
 use roomkeeper_protocol::{Error, Limits, OwnerHint};
 use roomkeeper_relay::{FRAME_MAX, PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
-use roomkeeper_types::{RoomName, ShardId, UserId};
-use tokio::sync::Semaphore;
+use roomkeeper_types::{RoomName, ShardId, Timestamp, UserId};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -27,22 +36,10 @@ use tokio_util::task::TaskTracker;
 use crate::app_runtime::AppRuntime;
 use crate::audit::Audit;
 use crate::checks::Checks;
-use crate::config::GatewayConfig;
-use crate::customers::{Customers, Exchange, LocalNode, Nodes};
-use crate::errors;
-use crate::fanout::Hub;
-use crate::files::{FilePlace, folder_prefix};
-use crate::host::{Host, Owned, Route, Tenure};
-use crate::limits::{Admission, Limiter};
-use crate::metrics::Metrics;
-use crate::probes::Probes;
-use crate::router::{Router, spread};
+use crate::file_place::{FilePlace, folder_prefix};
 use crate::search::Searches;
-use crate::summaries::{Reporters, wire};
+use crate::summaries::Reporters;
 use crate::tails::Tails;
-
-/// Imports that a node runs at once. Each buffers its longest possible line.
-pub(crate) const IMPORTS_MAX: usize = 8;
 
 /// All rooms of the cluster, as the clients of one node reach them.
 pub struct Rooms {
@@ -68,8 +65,6 @@ pub struct Rooms {
     pub(crate) tails: Tails,
     pub(crate) searches: Searches,
     pub(crate) apps: Arc<dyn AppRuntime>,
-    /// One permit for each running import.
-    pub(crate) imports: Semaphore,
     file_store: ArcSwapOption<FileStore>,
     lacks_file_store: AtomicBool,
 }
@@ -108,12 +103,14 @@ impl Rooms {
 
         let admission = Arc::new(Admission::new(&config, metrics.limited.clone()));
         let audit = Audit::new(node, host.clock());
+        let customers = Customers::default();
+        hub.listen_to_effects(Box::new(customers.record_activity()));
         Arc::new(Self {
             probes: Probes::new(host.clone(), peers.clone(), tasks.clone()),
             reporters: Reporters::new(&hub, reads.clone(), limiter.work.clone()),
             tails: Tails::default(),
             searches: Searches::new(&hub, metrics.limited.clone()),
-            customers: Customers::new(&hub),
+            customers,
             checks: Checks::new(reads.clone()),
             host,
             admission,
@@ -131,7 +128,6 @@ impl Rooms {
             reads,
             hub,
             apps,
-            imports: Semaphore::new(IMPORTS_MAX),
             file_store: ArcSwapOption::empty(),
             lacks_file_store: AtomicBool::new(false),
         })
@@ -149,7 +145,8 @@ impl Rooms {
         self.file_store.store(None);
     }
 
-    pub(crate) fn lacks_file_store(&self) -> bool {
+    /// Whether new files are refused: see [`Rooms::lose_file_store`].
+    pub fn lacks_file_store(&self) -> bool {
         self.lacks_file_store.load(Ordering::Acquire)
     }
 
@@ -260,7 +257,7 @@ impl Rooms {
     ///
     /// # Errors
     /// `internal`: the rows could not be read; `timeout`: the disk did not answer within `command_timeout`.
-    pub(crate) async fn read_rows<T: Send + 'static>(
+    pub async fn read_rows<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
     ) -> Result<T, Error> {
@@ -282,10 +279,29 @@ impl Rooms {
         user: Option<UserId>,
         read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
     ) -> Result<T, Error> {
-        match tokio::time::timeout(self.config().command_timeout, self.reads.wait_for(user, read)).await {
-            Ok(rows) => rows.map_err(|error| errors::unreadable(&error)),
-            Err(_) => Err(errors::timed_out()),
-        }
+        read_in_time(&self.reads, user, self.command_timeout(), read).await
+    }
+}
+
+impl Resources for Rooms {
+    fn limiter(&self) -> &Limiter {
+        &self.limiter
+    }
+
+    fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    fn reads(&self) -> &Reads {
+        &self.reads
+    }
+
+    fn command_timeout(&self) -> Duration {
+        self.config().command_timeout
+    }
+
+    fn now(&self) -> Timestamp {
+        self.access.now()
     }
 }
 

@@ -5,13 +5,13 @@ use std::sync::OnceLock;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
+use roomkeeper_host::errors;
+use roomkeeper_limits::Charge;
 use roomkeeper_protocol::{Command, Error, Reply, ReplySize, validate};
 use roomkeeper_relay::Failure;
 use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
 
-use crate::errors;
-use crate::limits::Charge;
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
 

@@ -4,7 +4,7 @@
 //! Both travel on the [`link`]s to that node.
 //! Everything is signed as relayed, and the receiver never relays it again.
 //!
-//! Absent here: which node to ask, and when to try again. The crate `owner` decides that.
+//! Absent here: which node to ask, and when to try again. The crates `host` and `owner` decide that.
 
 mod across;
 mod blocks;

@@ -5,7 +5,7 @@ use std::num::{NonZeroU32, NonZeroU64};
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roomkeeper_owner::customers::{Limit, LimitChange, Listed, Listing, Subject};
+use roomkeeper_limits::customers::{Limit, LimitChange, Listed, Listing, Subject};
 use roomkeeper_types::UserId;
 
 use crate::cli::admin::{AdminArgs, percent_encode};

@@ -45,36 +45,50 @@ const MAY_USE: &[(&str, &str)] = &[
     ("backup", "types ring room export objects storage consensus meta cluster platform net"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types fair sabotage telemetry protocol auth tls net cluster identity"),
+    ("host", "types telemetry net protocol auth fair room export cluster identity relay"),
+    ("limits", "types net tls protocol auth fair room cluster host"),
+    ("delivery", "types protocol auth fair room cluster identity relay sabotage host limits"),
     (
         "owner",
-        "types fair sabotage telemetry protocol auth room export search tls net objects cluster identity relay",
+        "types telemetry net protocol auth fair room search objects cluster identity relay sabotage host limits delivery",
     ),
-    ("client-node", "types fair sabotage telemetry protocol auth room net objects identity relay owner"),
-    ("apps", "types fair sabotage telemetry protocol auth room sandbox cluster identity owner outbound net"),
+    ("transfer", "types net protocol auth fair room export cluster relay host limits owner"),
+    (
+        "client-node",
+        "types fair sabotage telemetry protocol auth room net objects identity relay host limits delivery owner",
+    ),
+    (
+        "apps",
+        "types fair sabotage telemetry protocol auth room sandbox cluster identity host delivery relay owner outbound net",
+    ),
     // Its `ring` is the library of ciphers, which has the name of ours.
     (
         "gateway",
-        "types fair telemetry protocol auth ring room export tls net sandbox cluster identity relay owner client-node apps centrifuge",
+        "types fair telemetry protocol auth ring room export tls net sandbox cluster identity relay host limits delivery owner transfer client-node apps centrifuge",
     ),
-    ("monitoring", "types telemetry auth net cluster backup owner gateway platform"),
+    ("monitoring", "types telemetry auth net cluster backup host owner gateway platform"),
     (
         "webhooks",
-        "types platform sabotage protocol auth ring room tls net meta cluster owner gateway outbound",
+        "types platform sabotage protocol auth ring room tls net meta cluster host delivery owner gateway outbound",
     ),
-    ("services", "types fair telemetry auth room cluster owner apps outbound gateway"),
-    ("erasure", "types protocol auth room export meta cluster relay owner gateway"),
+    ("services", "types fair telemetry auth room cluster host owner apps outbound gateway"),
+    ("erasure", "types protocol auth room export meta cluster relay host owner transfer gateway"),
     ("files", "types auth room objects cluster owner gateway net"),
     ("client", "types platform protocol tls net"),
     ("bench", "platform client"),
     ("cli", "types auth objects meta backup client bench platform tls"),
     (
         "roomkeeper",
-        "types sabotage protocol auth tls net sandbox objects datadir cluster backup outbound identity owner gateway monitoring webhooks services erasure files client bench cli platform",
+        "types sabotage protocol auth tls net sandbox objects datadir cluster backup outbound identity host limits delivery owner transfer gateway monitoring webhooks services erasure files client bench cli platform",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "platform tls net"),
     ("fuzz", "types protocol auth room export search tls meta cluster backup centrifuge"),
 ];
+
+/// In these crates, no top-level module is part of a cycle of imports. In the others, that holds only for folders.
+const LAYERED: &[&str] =
+    &["host", "limits", "delivery", "owner", "transfer", "client-node", "apps", "gateway"];
 
 /// Crates from outside that only these of ours may name.
 const ONLY: &[(&str, &[&str])] = &[
@@ -200,30 +214,34 @@ fn module_imports(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
             continue;
         }
         let text = std::fs::read_to_string(&file).unwrap();
-        let code = text
-            .lines()
-            .take_while(|line| *line != "mod tests {")
-            .filter(|line| !line.trim_start().starts_with("//"));
-        for path in code.flat_map(|line| line.split("crate::").skip(1)) {
+        let code = text.lines().take_while(|line| *line != "mod tests {");
+        let mut code: String = code.filter(|line| !line.trim_start().starts_with("//")).collect();
+        if path == Path::new(&module) || path == Path::new(&module).join("mod") {
+            code = code.replace("super::", "crate::");
+        }
+        for path in code.split("crate::").skip(1) {
             // `crate::fanout::Hub` names one module, `crate::{errors, audit}` several.
-            let several = path.strip_prefix('{').map(|group| group.split(',').map(str::trim).collect());
+            let group = path.strip_prefix('{').and_then(|group| group.split(';').next());
+            let paths = group.map_or_else(|| vec![path], |group| group.split(',').map(str::trim).collect());
             let first = |path: &str| {
                 path.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap().to_owned()
             };
-            used.extend(
-                several.unwrap_or_else(|| vec![path]).into_iter().map(first).filter(|other| *other != module),
-            );
+            used.extend(paths.into_iter().map(first).filter(|other| *other != module));
         }
     }
     imports
 }
 
+fn is_layered(folder: &Path) -> bool {
+    LAYERED.iter().any(|name| folder.ends_with(format!("{name}/src")))
+}
+
 #[test]
-fn no_folder_is_part_of_an_import_cycle() {
+fn imports_point_one_way() {
     let mut cycles = Vec::new();
     for folder in crate_sources() {
         let imports = module_imports(&folder);
-        for start in imports.keys().filter(|module| folder.join(module).is_dir()) {
+        for start in imports.keys().filter(|module| is_layered(&folder) || folder.join(module).is_dir()) {
             let (mut paths, mut seen) = (std::collections::VecDeque::from([vec![start]]), BTreeSet::new());
             while let Some(path) = paths.pop_front() {
                 for next in
@@ -238,6 +256,18 @@ fn no_folder_is_part_of_an_import_cycle() {
         }
     }
     assert!(cycles.is_empty(), "{cycles:#?}");
+}
+
+/// An import of what `lib.rs` exports again would hide its module from `imports_point_one_way`.
+#[test]
+fn layered_crates_import_from_the_defining_module() {
+    for folder in crate_sources().iter().filter(|folder| is_layered(folder)) {
+        let imports = module_imports(folder);
+        let is_macro = |name: &str| name == "label";
+        let used = imports.values().flatten().filter(|name| !name.is_empty() && !is_macro(name));
+        let hidden: Vec<_> = used.filter(|name| !imports.contains_key(*name)).collect();
+        assert!(hidden.is_empty(), "{}: {hidden:?}", folder.display());
+    }
 }
 
 /// The lines of code below this path of `crates` that contain one of the texts.
@@ -266,14 +296,18 @@ fn clients_node_reaches_a_room_only_through_its_upstream() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
-/// Only `owner` reads in steps. A read must not wait for a turn under a lock, and only the locks of `fair` prevent that.
+/// Only these crates read in steps. A read must not wait for a turn under a lock, and only the locks of `fair` prevent that.
 #[test]
 fn owner_blocks_only_on_the_locks_of_the_fair_queue() {
-    assert!(!dependencies()["owner"].contains("parking_lot"));
-    let mut found = lines_with("owner/src", &["Mutex", "RwLock", "Condvar"]);
-    found.retain(|line| line.contains("std::sync"));
-    found.extend(lines_with("owner/src", &["blocking_lock", "blocking_read", "blocking_write"]));
-    assert!(found.is_empty(), "{found:#?}");
+    let dependencies = dependencies();
+    for name in ["host", "limits", "delivery", "owner", "transfer"] {
+        assert!(!dependencies[name].contains("parking_lot"), "{name}");
+        let folder = format!("{name}/src");
+        let mut found = lines_with(&folder, &["Mutex", "RwLock", "Condvar"]);
+        found.retain(|line| line.contains("std::sync"));
+        found.extend(lines_with(&folder, &["blocking_lock", "blocking_read", "blocking_write"]));
+        assert!(found.is_empty(), "{found:#?}");
+    }
 }
 
 #[test]
@@ -290,7 +324,7 @@ fn pipeline_decides_without_io() {
     let impure = ["async", "::now()", ".elapsed()", ".lock()", "tokio::sync", "spawn"];
     let mut found = lines_with("client-node/src/pipeline/machine", &impure);
     found.extend(lines_with("client-node/src/pipeline/machine", &["crate::"]));
-    found.extend(lines_with("owner/src/order.rs", &impure));
+    found.extend(lines_with("host/src/order.rs", &impure));
     assert!(found.is_empty(), "{found:#?}");
 }
 

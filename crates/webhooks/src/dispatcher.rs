@@ -12,7 +12,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::{Clock, Job, Reads};
-use roomkeeper_owner::host::Owned;
+use roomkeeper_host::Owned;
 use roomkeeper_room::Effect;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardCount, ShardId};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::Reads;
-use roomkeeper_owner::host::{Completion, Owned, SubmitError, View};
+use roomkeeper_host::{Completion, Owned, SubmitError, View};
 use roomkeeper_room::{Command, DeletedRoom, Outcome, Refusal, RowsError};
 use roomkeeper_types::{Attributes, ItemKind, LifeId, Offset, RoomName, Timestamp, UserId};
 use tokio::sync::oneshot;

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
-use roomkeeper_owner::to_protocol;
+use roomkeeper_delivery::fanout::to_protocol;
 use roomkeeper_protocol::{HistoryOk, Reply, encode_reply_json};
 use roomkeeper_room::DeletedRoom;
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, Via};

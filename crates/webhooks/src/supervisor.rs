@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use roomkeeper_cluster::{Job, JobKind, Node, RecordTable, Records, pause};
+use roomkeeper_host::Route;
 use roomkeeper_outbound::Client;
 use roomkeeper_owner::Rooms;
-use roomkeeper_owner::host::Route;
 use roomkeeper_types::{ConsumerId, RoomName};
 use tokio_util::task::AbortOnDropHandle;
 

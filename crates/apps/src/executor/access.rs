@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use roomkeeper_owner::host::{SubmitError, View};
-use roomkeeper_owner::{Reader, errors};
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::{SubmitError, View, errors};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read::RoomInfo;
 use roomkeeper_types::{Access, Action, AppName, AppVersion, LifeId};

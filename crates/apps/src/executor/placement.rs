@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use roomkeeper_owner::host::{Owned, View};
-use roomkeeper_owner::{AppRuntime, errors};
+use roomkeeper_host::{Owned, View, errors};
+use roomkeeper_owner::AppRuntime;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read;
 use roomkeeper_sandbox::{Page, Range, Rows, Seen, Session, SessionPlace, View as Task};

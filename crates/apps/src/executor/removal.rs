@@ -6,8 +6,8 @@
 //! An app whose first deploy failed counts as removed at [`NEVER_RAN`]. Its new rooms refuse events until it is deployed.
 
 use roomkeeper_cluster::NEVER_RAN;
+use roomkeeper_host::Owned;
 use roomkeeper_owner::AppRuntime;
-use roomkeeper_owner::host::Owned;
 use roomkeeper_room::read;
 use roomkeeper_types::{AppName, RefusalCause, RoomName, Timestamp};
 

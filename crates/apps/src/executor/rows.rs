@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_cluster::Reads;
-use roomkeeper_owner::host::View;
+use roomkeeper_host::View;
 use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{self, AppRange};
 use roomkeeper_sandbox::{Page, Range, Rows};

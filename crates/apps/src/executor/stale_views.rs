@@ -4,8 +4,9 @@ use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 use std::sync::Arc;
 
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_delivery::visibility::Reader;
 use roomkeeper_fair::interleave;
-use roomkeeper_owner::{Reader, ViewId};
 use roomkeeper_types::UserId;
 
 /// A watch whose view has to run.

@@ -16,12 +16,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
+use roomkeeper_delivery::fanout::{ChangedRows, RowWatch};
+use roomkeeper_delivery::views::{CurrentReader, FirstValue, NextValue, ViewId, Viewer};
+use roomkeeper_delivery::visibility::Reader;
 use roomkeeper_fair::{Bucket, Rate};
-use roomkeeper_owner::errors;
-use roomkeeper_owner::host::{Owned, Tenure, View};
-use roomkeeper_owner::{
-    AppRuntime, ChangedRows, CurrentReader, FirstValue, NextValue, Reader, RowWatch, ViewId, Viewer,
-};
+use roomkeeper_host::{Owned, Tenure, View, errors};
+use roomkeeper_owner::AppRuntime;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_sandbox::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};

@@ -9,7 +9,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_owner::host::{Owned, Route, View};
+use roomkeeper_host::{Owned, Route, View};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Due, RowsError, read};
 use roomkeeper_sabotage::{self as sabotage, Bug};

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt, iter};
-use roomkeeper_owner::host::{Completion, Owned};
+use roomkeeper_host::{Completion, Owned};
 use roomkeeper_owner::{AppRuntime, Rooms};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::row::TellRow;

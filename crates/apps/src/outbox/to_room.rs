@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
-use roomkeeper_owner::{AppRuntime, Call, Deadline, Failure, LocalRoom, Rooms, errors, publish_of};
+use roomkeeper_host::{Deadline, errors};
+use roomkeeper_owner::{AppRuntime, Call, LocalRoom, Rooms, publish_of};
 use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_relay::Failure;
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::transfer::is_erasure_timer;
 use roomkeeper_sabotage::{self as sabotage, Bug};

@@ -8,8 +8,8 @@ use std::iter::once;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use roomkeeper_owner::ViewId;
-use roomkeeper_owner::fanout::SharedPush;
+use roomkeeper_delivery::fanout::SharedPush;
+use roomkeeper_delivery::views::ViewId;
 use roomkeeper_protocol::{Push, SUMMARY_VIEW, SummaryArgs, ViewPush, decode_summary_args_json};
 use roomkeeper_types::{Offset, ReadMark, RoomName};
 use serde_json::value::RawValue;

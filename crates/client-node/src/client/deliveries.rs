@@ -10,11 +10,11 @@ use std::sync::atomic::Ordering;
 
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver};
+use roomkeeper_delivery::fanout::{SharedPush, SubscriptionId};
+use roomkeeper_delivery::subscription::{SUSPENDED_CHECK, Subscriptions, Turn};
+use roomkeeper_delivery::watches::Unwritten;
 use roomkeeper_identity::Principal;
-use roomkeeper_owner::fanout::{SharedPush, SubscriptionId};
-use roomkeeper_owner::limits::{Charge, Peer};
-use roomkeeper_owner::subscription::{SUSPENDED_CHECK, Subscriptions, Turn};
-use roomkeeper_owner::watches::Unwritten;
+use roomkeeper_limits::{Charge, Peer};
 use roomkeeper_protocol::{CloseCode, CommandId, Error, ErrorCode, OwnerHint, Push, Reply};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::task::yield_now;
@@ -237,7 +237,7 @@ impl Deliveries {
         let turn = match client.has_lost(subscription.room()) {
             // The join is refused, unless a fresh token arrives first.
             true => Ok(Turn::Rejoin),
-            false => subscription.turn(&client.rooms).await,
+            false => subscription.turn(&*client.rooms).await,
         };
         self.subscriptions.requeue(id, &turn);
         match turn {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use roomkeeper_owner::fanout::SharedPush;
-use roomkeeper_owner::host::Owned;
-use roomkeeper_owner::limits::Payer;
-use roomkeeper_owner::{
-    CurrentReader, FirstValue, Reader, SummaryLines, SummaryWatch, ViewId, Viewer, WatchGuard,
-};
+use roomkeeper_delivery::fanout::SharedPush;
+use roomkeeper_delivery::views::{CurrentReader, FirstValue, ViewId, Viewer, WatchGuard};
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::Owned;
+use roomkeeper_limits::Payer;
+use roomkeeper_owner::{SummaryLines, SummaryWatch};
 use roomkeeper_protocol::{Push, decode_summary_args_json};
 use roomkeeper_types::{LifeId, RoomName, ShardId};
 

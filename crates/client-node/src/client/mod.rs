@@ -26,16 +26,19 @@ use std::time::Duration;
 use futures::channel::mpsc::UnboundedSender;
 use futures::future::OptionFuture;
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_delivery::fanout::{MemberId, Ready, SharedPush};
+use roomkeeper_delivery::subscription::{Grant, Recipient, Subscription};
+use roomkeeper_delivery::views::{CurrentReader, ViewId};
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_delivery::watches::{Ticket, Watches};
 use roomkeeper_fair::Mutex;
+use roomkeeper_host::errors;
+use roomkeeper_host::metrics::{Asked, Limit};
 use roomkeeper_identity::{HelloError, Principal};
+use roomkeeper_limits::units::{UNIT_BYTES, UNITS_MAX};
+use roomkeeper_limits::{Charge, Exceeded, Meter, Peer, reply_size};
 use roomkeeper_net::Party;
-use roomkeeper_owner::fanout::{MemberId, Ready, SharedPush};
-use roomkeeper_owner::limits::{Charge, Exceeded, Meter, Peer, reply_size};
-use roomkeeper_owner::metrics::{Asked, Limit};
-use roomkeeper_owner::subscription::{Grant, Recipient, Subscription};
-use roomkeeper_owner::units::{UNIT_BYTES, UNITS_MAX};
-use roomkeeper_owner::watches::{Ticket, Watches};
-use roomkeeper_owner::{CurrentReader, Reader, RoomHandle, Rooms, ViewId, errors};
+use roomkeeper_owner::{RoomHandle, Rooms};
 use roomkeeper_protocol::{
     CloseCode, Command, CommandId, Commit, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push, Reply,
     ReplySize, Seen,
@@ -52,7 +55,7 @@ pub use deliveries::{Deliveries, Delivery};
 pub(crate) use lines::LineStart;
 pub(crate) use outstanding::{Outstanding, Returned, Sent};
 pub(crate) use responder::Responder;
-pub(crate) use roomkeeper_owner::watches::{Attempt, NewValue};
+pub(crate) use roomkeeper_delivery::watches::{Attempt, NewValue};
 
 /// Joins of one connection that may be in the queues at once, so that a connection with many rooms leaves places to others.
 const QUEUED_JOINS_MAX: usize = 32;

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use roomkeeper_owner::Deadline;
-use roomkeeper_owner::host::Tenure;
+use roomkeeper_host::{Deadline, Tenure};
 use roomkeeper_protocol::Command;
 use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};

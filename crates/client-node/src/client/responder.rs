@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use roomkeeper_owner::limits::{REPLY_BYTES, Slot, reply_size};
-use roomkeeper_owner::metrics::{Asked, ServedBy};
-use roomkeeper_owner::subscription::Grant;
-use roomkeeper_owner::{Respond, ViewId, errors};
+use roomkeeper_delivery::subscription::Grant;
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_host::errors;
+use roomkeeper_host::metrics::{Asked, ServedBy};
+use roomkeeper_limits::{REPLY_BYTES, Slot, reply_size};
+use roomkeeper_owner::Respond;
 use roomkeeper_protocol::{CommandId, CommandKind, Commit, Error, ErrorCode, Reply};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::RoomName;

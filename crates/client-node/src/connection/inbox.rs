@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use roomkeeper_owner::units::units;
+use roomkeeper_limits::units::units;
 use roomkeeper_protocol::{Command, ReplySize, Request};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;

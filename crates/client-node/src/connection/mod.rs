@@ -20,7 +20,7 @@ use futures::Stream;
 use futures::future::BoxFuture;
 use roomkeeper_fair::with_own_waker;
 use roomkeeper_identity::Principal;
-use roomkeeper_owner::limits::Peer;
+use roomkeeper_limits::Peer;
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHint, Push, Reply, Request};
 use roomkeeper_types::{RoomName, Token};
 

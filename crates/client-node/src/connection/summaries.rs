@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
-use roomkeeper_owner::ViewId;
+use roomkeeper_delivery::views::ViewId;
 use roomkeeper_protocol::{
     Command, CommandKind, Error, FailedRoom, Reply, SUMMARY_UNCHANGED, Summaries, SummariesOk, WatchOk,
 };

@@ -9,8 +9,9 @@ mod download;
 mod pieces;
 mod upload;
 
+use roomkeeper_host::errors;
 use roomkeeper_objects::FileStore;
-use roomkeeper_owner::{Rooms, errors};
+use roomkeeper_owner::Rooms;
 use roomkeeper_protocol::{Cause, Error, ErrorCode};
 
 pub use download::{Credential, Download};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
-use roomkeeper_owner::errors;
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{Cause, Error, ErrorCode};
 use roomkeeper_room::{PIECE_BYTES, UploadError};
 use tokio::time::{Instant, timeout};

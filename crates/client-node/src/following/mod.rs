@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roomkeeper_host::router::next_route;
+use roomkeeper_host::{Owned, Owner, Route};
 use roomkeeper_owner::Rooms;
-use roomkeeper_owner::host::{Owned, Owner, Route};
-use roomkeeper_owner::router::next_route;
 use roomkeeper_types::ShardId;
 use tokio::time::{Instant, sleep};
 

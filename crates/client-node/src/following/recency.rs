@@ -9,10 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use roomkeeper_host::probes::{Lease, Watch};
+use roomkeeper_host::router::route_after;
+use roomkeeper_host::{Owner, Tenure};
 use roomkeeper_owner::Rooms;
-use roomkeeper_owner::host::{Owner, Tenure};
-use roomkeeper_owner::probes::{Lease, Watch};
-use roomkeeper_owner::router::route_after;
 use roomkeeper_relay::{OwnerElsewhere, RelayError};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 

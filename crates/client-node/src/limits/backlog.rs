@@ -16,7 +16,7 @@ const RESERVED_PER_SOCKET: usize = 8;
 /// A publish in such a place bypasses its user's window if it costs at most this.
 const SMALL_COST: u32 = 8;
 
-/// The budget that a node's sockets share, in the [units](roomkeeper_owner::units) of their commands.
+/// The budget that a node's sockets share, in the [units](roomkeeper_limits::units) of their commands.
 #[derive(Clone)]
 pub(crate) struct PublishBudget {
     units: Arc<Semaphore>,

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use roomkeeper_owner::limits::{Priority, Queue, Slot};
+use roomkeeper_limits::{Priority, Queue, Slot};
 use roomkeeper_types::UserId;
 
 /// The slots of one command. Each is freed with the last watch that holds it.

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use roomkeeper_owner::fanout::{Newcomer, SharedPush, Told, Waiter};
-use roomkeeper_owner::mirror_wire::{End, JoinId, PageAsk};
-use roomkeeper_owner::subscription::{MirroredFeed, Page, Readiness, Source};
+use roomkeeper_delivery::fanout::{Newcomer, SharedPush, Told, Waiter};
+use roomkeeper_delivery::mirror_wire::{End, JoinId, PageAsk};
+use roomkeeper_delivery::subscription::{MirroredFeed, Page, Readiness, Source};
 use roomkeeper_protocol::Error;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;

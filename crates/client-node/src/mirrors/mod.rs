@@ -22,8 +22,8 @@ mod shedding;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_owner::fanout::Waiter;
-use roomkeeper_owner::mirror_wire::{JoinAsk, Refusal};
+use roomkeeper_delivery::fanout::Waiter;
+use roomkeeper_delivery::mirror_wire::{JoinAsk, Refusal};
 use roomkeeper_types::ShardId;
 
 use crate::following::Followers;

@@ -4,9 +4,9 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use roomkeeper_owner::fanout::{Batch, Waiter};
-use roomkeeper_owner::mirror_wire::PageAsk;
-use roomkeeper_owner::subscription::Page;
+use roomkeeper_delivery::fanout::{Batch, Waiter};
+use roomkeeper_delivery::mirror_wire::PageAsk;
+use roomkeeper_delivery::subscription::Page;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::{LifeId, Offset};
 use tokio::sync::oneshot;
@@ -137,7 +137,7 @@ impl Pages {
 mod tests {
     use roomkeeper_types::ShardId;
 
-    use roomkeeper_owner::fanout::Ready;
+    use roomkeeper_delivery::fanout::Ready;
 
     use super::*;
 

@@ -9,8 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
-use roomkeeper_owner::fanout::{Batch, Hub, MemberId, Roster, SharedPush, Subscriber, Waiter, grant_changes};
-use roomkeeper_owner::mirror_wire::{Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume};
+use roomkeeper_delivery::fanout::{
+    Batch, Hub, MemberId, Roster, SharedPush, Subscriber, Waiter, grant_changes,
+};
+use roomkeeper_delivery::mirror_wire::{
+    Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume,
+};
 use roomkeeper_protocol::{JoinOk, Push};
 use roomkeeper_types::{Action, IdMap, LifeId, Offset, RoomName, UserId};
 

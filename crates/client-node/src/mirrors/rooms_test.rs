@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 
 use prometheus_client::metrics::counter::Counter;
 use roomkeeper_auth::Identity;
-use roomkeeper_owner::fanout::{Hub, MemberId, SharedPush, Step, Waiter};
-use roomkeeper_owner::mirror_wire::{End, FeedId, JoinAsk, JoinId, Refusal, Report, Request};
+use roomkeeper_delivery::fanout::{Hub, MemberId, SharedPush, Step, Waiter};
+use roomkeeper_delivery::mirror_wire::{End, FeedId, JoinAsk, JoinId, Refusal, Report, Request};
 use roomkeeper_protocol::{Data, From, Item, JoinOk, Push};
 use roomkeeper_types::{
     Actions, Attributes, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, ShardId, Timestamp, Via,

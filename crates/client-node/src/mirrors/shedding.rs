@@ -8,10 +8,10 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_owner::fanout::SHOWN_MAX;
-use roomkeeper_owner::limits::Queue;
-use roomkeeper_owner::metrics::{Limit, Limited};
-use roomkeeper_owner::mirror_wire::{FeedId, Report};
+use roomkeeper_delivery::fanout::SHOWN_MAX;
+use roomkeeper_delivery::mirror_wire::{FeedId, Report};
+use roomkeeper_host::metrics::{Limit, Limited};
+use roomkeeper_limits::Queue;
 use roomkeeper_protocol::Push;
 use tokio::time::{Instant, sleep_until};
 

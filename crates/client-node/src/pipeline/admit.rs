@@ -1,4 +1,4 @@
-//! How the reads of a connection wait for [admission](roomkeeper_owner::limits::Admission).
+//! How the reads of a connection wait for [admission](roomkeeper_limits::Admission).
 //!
 //! A waiting read holds up the commands behind it in its pipeline, but not its connection. It gives way early if it holds up a publish,
 //! a join, or a bound client, whose connection is not read meanwhile.
@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use roomkeeper_owner::limits::{Priority, Slot};
-use roomkeeper_owner::units::{READ_UNITS, summary_units};
-use roomkeeper_owner::{Deadline, errors};
+use roomkeeper_host::{Deadline, errors};
+use roomkeeper_limits::units::{READ_UNITS, summary_units};
+use roomkeeper_limits::{Priority, Slot};
 use roomkeeper_protocol::{Command, Error, ReplySize, SUMMARY_VIEW};
 use roomkeeper_types::{RoomName, ShardId};
 use tokio::sync::Notify;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use roomkeeper_owner::Deadline;
+use roomkeeper_host::Deadline;
 use roomkeeper_protocol::{CloseCode, Command, Grants, Reply, RoomRef};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use roomkeeper_owner::{FirstValue, ViewId};
+use roomkeeper_delivery::views::{FirstValue, ViewId};
 use roomkeeper_protocol::{Error, ErrorCode, Reply, WatchOk};
 use tokio::sync::oneshot;
 

@@ -5,12 +5,12 @@
 
 use std::sync::{Arc, Weak};
 
-use roomkeeper_owner::host::Route;
-use roomkeeper_owner::limits::{Counted, Exceeded};
-use roomkeeper_owner::metrics::ServedBy;
-use roomkeeper_owner::mirror_wire::JoinAsk;
-use roomkeeper_owner::subscription::{DeliveredFrom, Grant, Subscription};
-use roomkeeper_owner::{Call, Deadline, errors};
+use roomkeeper_delivery::mirror_wire::JoinAsk;
+use roomkeeper_delivery::subscription::{DeliveredFrom, Grant, Subscription};
+use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_host::{Deadline, Route, errors};
+use roomkeeper_limits::{Counted, Exceeded};
+use roomkeeper_owner::Call;
 use roomkeeper_protocol::{Command, Credit, Error, Heartbeat, Join, Reply, RoomRef, Seen};
 use roomkeeper_types::ShardId;
 use tokio::time::{Instant, timeout, timeout_at};

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_owner::host::Route;
-use roomkeeper_owner::watches::Watches;
-use roomkeeper_owner::{Deadline, ViewId, errors};
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_delivery::watches::Watches;
+use roomkeeper_host::{Deadline, Route, errors};
 use roomkeeper_protocol::Watch;
 use tokio::time::{sleep, timeout_at};
 

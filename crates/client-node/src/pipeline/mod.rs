@@ -37,10 +37,11 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::OptionFuture;
-use roomkeeper_owner::errors::{self, Outage};
-use roomkeeper_owner::limits::Pause;
-use roomkeeper_owner::metrics::ServedBy;
-use roomkeeper_owner::{RoomHandle, ViewId};
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_host::errors::{self, Outage};
+use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_limits::Pause;
+use roomkeeper_owner::RoomHandle;
 use roomkeeper_protocol::{CloseCode, Command, OwnerHint, Push};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};

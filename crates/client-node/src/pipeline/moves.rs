@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use futures::future::Either;
-use roomkeeper_owner::host::{Owner, Tenure};
-use roomkeeper_owner::metrics::ServedBy;
-use roomkeeper_owner::router::{OWNERSHIP_ENDS, SETTLE_TIMEOUT, route_after};
-use roomkeeper_owner::{Call, Deadline, FORMER_OWNER_GRACE, Failure, RoomHandle, errors};
+use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_host::router::{OWNERSHIP_ENDS, SETTLE_TIMEOUT, route_after};
+use roomkeeper_host::{Deadline, Owner, Tenure, errors};
+use roomkeeper_owner::{Call, FORMER_OWNER_GRACE, RoomHandle};
 use roomkeeper_protocol::{Command, Create, Error, Placement, Push};
-use roomkeeper_relay::RelayError;
+use roomkeeper_relay::{Failure, RelayError};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 

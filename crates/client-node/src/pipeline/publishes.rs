@@ -3,8 +3,8 @@
 use std::future::pending;
 
 use futures::future::BoxFuture;
-use roomkeeper_owner::Deadline;
-use roomkeeper_owner::limits::{Exceeded, Pause};
+use roomkeeper_host::Deadline;
+use roomkeeper_limits::{Exceeded, Pause};
 use roomkeeper_protocol::{Error, OwnerHint, Publish, Push, RoomRef};
 use tokio::time::Instant;
 

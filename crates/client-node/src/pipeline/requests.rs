@@ -4,9 +4,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_host::{Deadline, Tenure, errors};
 use roomkeeper_identity::is_of_another;
-use roomkeeper_owner::host::Tenure;
-use roomkeeper_owner::{Deadline, ViewId, errors};
 use roomkeeper_protocol::{Command, Effect, Error, Links, Reply, RoomRef};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};

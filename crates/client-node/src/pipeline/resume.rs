@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_owner::host::{Route, Tenure};
-use roomkeeper_owner::limits::Slot;
-use roomkeeper_owner::{Deadline, ViewId, errors};
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_host::{Deadline, Route, Tenure, errors};
+use roomkeeper_limits::Slot;
 use roomkeeper_protocol::{Command, Error, Push, Reply, RoomRef, Watch};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use futures::channel::mpsc::{TrySendError, UnboundedSender};
 use parking_lot::Mutex;
-use roomkeeper_owner::ViewId;
+use roomkeeper_delivery::views::ViewId;
 use roomkeeper_protocol::{Command, Seen};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::oneshot;

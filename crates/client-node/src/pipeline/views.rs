@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use roomkeeper_owner::ViewId;
-use roomkeeper_owner::limits::Charge;
-use roomkeeper_owner::metrics::Limit;
-use roomkeeper_owner::watches::Watches;
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_delivery::watches::Watches;
+use roomkeeper_host::metrics::Limit;
+use roomkeeper_limits::Charge;
 use roomkeeper_protocol::{Error, ErrorCode, Reply, Watch};
 
 use super::Pipeline;

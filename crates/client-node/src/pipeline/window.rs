@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_owner::order::{Completed, Entered, Failed, Order, Ticket, WindowStatus};
-use roomkeeper_owner::{Proposal, errors};
+use roomkeeper_host::errors;
+use roomkeeper_host::order::{Completed, Entered, Failed, Order, Ticket, WindowStatus};
+use roomkeeper_owner::Proposal;
 use roomkeeper_protocol::{Error, Publish, Reply};
 use tokio::sync::Notify;
 use tokio::time::Instant;

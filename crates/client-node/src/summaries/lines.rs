@@ -10,13 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use roomkeeper_owner::limits::Payer;
-use roomkeeper_owner::summaries::schedule::Due;
-use roomkeeper_owner::summaries::value::{LineArgs, Shared};
-use roomkeeper_owner::summaries::wire::{
+use roomkeeper_delivery::summaries::schedule::Due;
+use roomkeeper_delivery::summaries::value::{LineArgs, Shared};
+use roomkeeper_delivery::summaries::wire::{
     Answer, Ask, Conversation, Counts, FirstAsk, Interest, Mark, Position, Update,
 };
-use roomkeeper_owner::{CurrentReader, FirstValue, NextValue, Reader, ViewId, Viewer, errors};
+use roomkeeper_delivery::views::{CurrentReader, FirstValue, NextValue, ViewId, Viewer};
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::errors;
+use roomkeeper_limits::Payer;
 use roomkeeper_protocol::{Error, SummaryArgs};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{LifeId, Offset, UserId};

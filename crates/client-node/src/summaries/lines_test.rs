@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_owner::limits::Payer;
-use roomkeeper_owner::summaries::wire::{Ask, Counts, Mark, Position, Preview, RoomState, Update};
-use roomkeeper_owner::{Reader, ViewId, Viewer, errors};
+use roomkeeper_delivery::summaries::wire::{Ask, Counts, Mark, Position, Preview, RoomState, Update};
+use roomkeeper_delivery::views::{ViewId, Viewer};
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::errors;
+use roomkeeper_limits::Payer;
 use roomkeeper_protocol::{ErrorCode, Push, SUMMARY_VIEW, SummaryArgs};
 use roomkeeper_types::{Action, Actions, LifeId, Offset, ShardId};
 use serde_json::value::RawValue;

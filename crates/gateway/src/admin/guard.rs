@@ -8,9 +8,9 @@ use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use http::request;
 use roomkeeper_auth::Role;
+use roomkeeper_limits::Peer;
 use roomkeeper_net::Party;
 use roomkeeper_owner::audit::Act;
-use roomkeeper_owner::limits::Peer;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::UserId;
 

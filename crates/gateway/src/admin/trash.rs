@@ -10,7 +10,7 @@ use roomkeeper_auth::Role;
 use roomkeeper_cluster::Node;
 use roomkeeper_owner::Rooms;
 use roomkeeper_owner::audit::room_label;
-use roomkeeper_owner::trash::{DeletedRooms, Progress, Trash, TrashError};
+use roomkeeper_transfer::trash::{DeletedRooms, Progress, Trash, TrashError};
 use roomkeeper_types::{LifeId, RoomName, UserId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;

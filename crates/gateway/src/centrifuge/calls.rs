@@ -8,7 +8,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use roomkeeper_centrifuge::wire::{Empty, HistoryRequest, Reply, RpcResult};
 use roomkeeper_centrifuge::{Encoding, Runner, history, presence};
-use roomkeeper_owner::errors;
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{Command, Error, encode_reply_json};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;

@@ -8,7 +8,7 @@ use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use roomkeeper_centrifuge::Runner;
 use roomkeeper_client_node::{Received, Refusal};
-use roomkeeper_owner::errors;
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{Command, CommandId, DecodeError, Error, Limits, Reply, Request, validate};
 use roomkeeper_types::{Lineage, RoomName};
 

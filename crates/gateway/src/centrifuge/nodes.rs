@@ -12,10 +12,10 @@ use http::{HeaderMap, Method, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use roomkeeper_auth::{Behalf, Identity, api_sender};
 use roomkeeper_centrifuge::order::Order;
-use roomkeeper_owner::host::Owner;
-use roomkeeper_owner::{Call, Deadline, Failure, LocalRoom, Rooms, errors};
+use roomkeeper_host::{Deadline, Owner, errors};
+use roomkeeper_owner::{Call, LocalRoom, Rooms};
 use roomkeeper_protocol::{Error, ErrorCode, decode_error_json};
-use roomkeeper_relay::{Destination, Forwarded, RelayError, Relayed};
+use roomkeeper_relay::{Destination, Failure, Forwarded, RelayError, Relayed};
 use roomkeeper_types::{NodeId, RoomName};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 

@@ -10,7 +10,8 @@ use roomkeeper_centrifuge::presence::Roster;
 use roomkeeper_centrifuge::publication::{self, Content};
 use roomkeeper_centrifuge::wire::{self, OVERHEAD_BYTES, SubscribeRequest, SubscribeResult};
 use roomkeeper_centrifuge::{Encoding, Runner, channel};
-use roomkeeper_owner::{SharedPush, errors};
+use roomkeeper_delivery::fanout::SharedPush;
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{
     Command, CommandId, Error, ErrorCode, Frame, From, Item, Join, JoinOk, Push, Reply, RoomRef,
 };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_client_node::{Claim, Deliveries, Delivery};
-use roomkeeper_owner::limits::Charge;
+use roomkeeper_limits::Charge;
 use roomkeeper_protocol::{CloseCode, Codec};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};

@@ -13,8 +13,8 @@ use http::header::{
 };
 use http::{HeaderMap, Method, StatusCode, request};
 use roomkeeper_client_node::{Credential, Download};
+use roomkeeper_host::metrics::Asked;
 use roomkeeper_identity::required_actions;
-use roomkeeper_owner::metrics::Asked;
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
 use serde::Deserialize;
 use tokio::time::Instant;

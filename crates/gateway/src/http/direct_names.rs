@@ -10,12 +10,12 @@ use bytes::Bytes;
 use http::{HeaderMap, Method};
 use ring::hmac;
 use roomkeeper_auth::{Action, Behalf, Identity};
-use roomkeeper_owner::host::Owner;
-use roomkeeper_owner::{Call, Deadline, Failure, LocalRoom, Rooms, SingleCommand};
+use roomkeeper_host::{Deadline, Owner};
+use roomkeeper_owner::{Call, LocalRoom, Rooms, SingleCommand};
 use roomkeeper_protocol::{
     Command, Conversation, Create, Error, ErrorCode, decode_error_json, encode_command_json,
 };
-use roomkeeper_relay::{Forwarded, RelayError, Relayed};
+use roomkeeper_relay::{Failure, Forwarded, RelayError, Relayed};
 use roomkeeper_types::{RoomName, UserId};
 use serde::Deserialize;
 use serde_json::json;

@@ -3,8 +3,8 @@
 use std::fmt::Write;
 
 use http::Uri;
+use roomkeeper_host::Owner;
 use roomkeeper_owner::Rooms;
-use roomkeeper_owner::host::Owner;
 use roomkeeper_protocol::Error;
 
 /// What the client asked for with `?route=`.

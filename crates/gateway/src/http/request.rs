@@ -10,7 +10,7 @@ use http::{Request, Uri, request};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use roomkeeper_auth::{Action, Identity, Role};
 use roomkeeper_identity::forbidden;
-use roomkeeper_owner::limits::Peer;
+use roomkeeper_limits::Peer;
 use roomkeeper_protocol::{Error, ErrorCode, SizeLimit};
 use roomkeeper_types::{LifeId, Lineage, RoomName};
 use serde::Deserialize;

@@ -5,11 +5,12 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION, RETRY_AFTER, UPGRADE, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode, Uri};
-use roomkeeper_owner::host::{Host, Route, Tenure};
-use roomkeeper_owner::limits::Charge;
-use roomkeeper_owner::{Failure, errors};
+use roomkeeper_host::{Host, Route, Tenure, errors};
+use roomkeeper_limits::Charge;
 use roomkeeper_protocol::{Error, ErrorCode, OwnerHint, encode_error_json, encode_redirect_json};
-use roomkeeper_relay::{APP_FAILED, CAUSE_HEADER, Misdirected, OwnerElsewhere, ResponseBody, socket_url};
+use roomkeeper_relay::{
+    APP_FAILED, CAUSE_HEADER, Failure, Misdirected, OwnerElsewhere, ResponseBody, socket_url,
+};
 use roomkeeper_types::RefusalCause;
 use serde::Serialize;
 

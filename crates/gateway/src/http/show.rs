@@ -10,10 +10,9 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_cluster::{ClusterMap, GapKind, ShardUsage, process_id};
+use roomkeeper_host::{Owned, Owner, Route, errors};
 use roomkeeper_identity::check;
 use roomkeeper_owner::SingleCommand;
-use roomkeeper_owner::errors;
-use roomkeeper_owner::host::{Owned, Owner, Route};
 use roomkeeper_owner::{Cursor, LocalRoom};
 use roomkeeper_protocol::{Command, Commit, Error, ErrorCode, Reply, RoomRef, Rooms, encode_reply_json};
 use roomkeeper_relay::Forwarded;
@@ -325,7 +324,7 @@ async fn local_copy(edge: &Edge, reader: &Identity, room: &RoomName) -> Result<R
     let info = info.map_err(|error| errors::unreadable(&error))?;
     let info = info.ok_or_else(|| missing("does not have the room in its replica"))?;
     // The hash covers messages that a grant may hide, and this copy may not have heard of a revocation.
-    if roomkeeper_owner::Reader::new(reader, room).needs_grant(info.options.access)
+    if roomkeeper_delivery::visibility::Reader::new(reader, room).needs_grant(info.options.access)
         && edge.rooms.access().is_token_needed()
     {
         let text = "the replicas of a room with grants are shown only to a token with manage";

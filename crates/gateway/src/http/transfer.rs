@@ -12,8 +12,9 @@ use http::header::CONTENT_TYPE;
 use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_export::removals::Query;
 use roomkeeper_export::{MEDIA_TYPE, error_line};
-use roomkeeper_owner::{GrantSource, Import, LocalRoom};
+use roomkeeper_owner::LocalRoom;
 use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_transfer::{GrantSource, Import, answer_import, import_step};
 use serde::Deserialize;
 use tokio::time::{sleep, timeout};
 
@@ -40,7 +41,8 @@ pub(crate) async fn export(
     let life = life(&request.parts.uri)?;
     let charge = edge.rooms.limiter().reply(identity.user()).map_err(Error::from)?;
     let call = HttpCall::new(&edge, request).await?;
-    let (_, pages) = call.run(true, |room, _| async move { room.export(life).await }).await?;
+    let (_, pages) =
+        call.run(true, |room, _| async move { roomkeeper_transfer::export(&room, life).await }).await?;
     let pages = pages.flat_map(move |page| {
         // One page is in memory until the stream is dropped.
         let _charge = &charge;
@@ -74,10 +76,10 @@ pub(crate) async fn import(
         let call = &HttpCall::new(&edge, request).await?;
         // No step is JSON.
         if let Ok(query) = &serde_json::from_slice::<Query>(&call.body) {
-            let answer = |room: LocalRoom, _| async move { room.answer_import(query.clone()).await };
+            let answer = |room: LocalRoom, _| async move { answer_import(&room, query.clone()).await };
             return Ok(json(StatusCode::OK, &call.run(true, answer).await?.1));
         }
-        let step = |room: LocalRoom, _| async move { room.import_step(call.body.clone()).await };
+        let step = |room: LocalRoom, _| async move { import_step(&room, call.body.clone()).await };
         return Ok(json(StatusCode::OK, &call.run(true, step).await?.1));
     }
     let allowed = allow_import(&edge, &request);

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! frames → reader → connection ─┐
-//!                               │ the crate `owner`
+//!                               │ the crate `client-node`
 //! frames ← writer ← deliveries ─┘
 //! ```
 //!

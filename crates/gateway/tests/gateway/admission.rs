@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use roomkeeper_client_node::{Credential, Download};
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use roomkeeper_protocol::ErrorCode;
 use serde_json::json;
 use tokio::time::{Instant, sleep};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_owner::{GatewayConfig, RateLimits};
+use roomkeeper_host::config::{GatewayConfig, RateLimits};
 use serde_json::{Value, json};
 
 use crate::apps::{add, publish, with_sum};

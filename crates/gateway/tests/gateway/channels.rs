@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_auth::{Behalf, Identity};
-use roomkeeper_owner::host::Route;
+use roomkeeper_host::Route;
 use roomkeeper_owner::publish_of;
 use roomkeeper_protocol::{Command, Error, Hello, Publish, Push, Reply, RoomRef};
 use roomkeeper_relay::link::Lane;

@@ -1,7 +1,7 @@
 //! Every command means the same on every transport. `auth/matrix.rs` has the permissions of tokens.
 
 use http::Method;
-use roomkeeper_owner::{GatewayConfig, RateLimits};
+use roomkeeper_host::config::{GatewayConfig, RateLimits};
 use roomkeeper_protocol::CommandKind;
 use serde_json::{Value, json};
 

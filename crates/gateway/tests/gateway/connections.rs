@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use roomkeeper_delivery::fanout::Hub;
 use roomkeeper_gateway::Gateway;
-use roomkeeper_owner::Hub;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -106,7 +106,8 @@ async fn half_a_request_to_the_admin_port_does_not_stay() {
     let cluster = Cluster::new(1);
     let hub = Hub::new();
     let node = cluster.add_node("http://127.0.0.1:1".to_owned(), hub.clone());
-    let config = roomkeeper_owner::GatewayConfig { head_timeout: Duration::from_millis(300), ..config() };
+    let config =
+        roomkeeper_host::config::GatewayConfig { head_timeout: Duration::from_millis(300), ..config() };
     let gateway = Gateway::new(node, hub, config, open_access(), apps());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use roomkeeper_cluster::BackupHandler;
-use roomkeeper_owner::customers::{Answers, Exchange, Limit, Nodes, Tally};
+use roomkeeper_limits::customers::{Answers, Exchange, Limit, Nodes, Tally};
 use roomkeeper_types::NodeId;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use serde_json::{Value, json};
 
 use crate::common::{Client, Cluster, Gate, Served, Way, config};

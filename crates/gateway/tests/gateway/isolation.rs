@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use roomkeeper_protocol::SUMMARY_VIEW;
 use serde_json::json;
 use tokio::time::sleep;

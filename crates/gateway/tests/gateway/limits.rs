@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::SinkExt;
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use roomkeeper_protocol::Limits;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -175,7 +175,7 @@ async fn size_above_its_limit_is_refused_and_counted_by_which_it_was() {
 /// A load balancer keeps its connections for 60 to 90 s.
 #[tokio::test(start_paused = true)]
 async fn connection_waits_long_for_its_next_request_but_not_for_the_rest_of_a_head() {
-    assert!(roomkeeper_owner::GatewayConfig::default().keep_alive > Duration::from_secs(90));
+    assert!(roomkeeper_host::config::GatewayConfig::default().keep_alive > Duration::from_secs(90));
     let ms = Duration::from_millis;
     let (_cluster, node) =
         one_node_with(|config| (config.head_timeout, config.keep_alive) = (ms(200), ms(600))).await;

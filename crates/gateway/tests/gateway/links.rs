@@ -230,9 +230,10 @@ async fn last_command_of_a_client_that_closes_reaches_the_owner() {
 #[tokio::test(start_paused = true)]
 async fn members_of_a_node_that_is_cut_off_leave() {
     let (_cluster, owner, gate, relay) = relayed(Gate::before).await;
-    owner
-        .rooms
-        .reconfigure(roomkeeper_owner::GatewayConfig { ping_interval: Duration::from_secs(2), ..config() });
+    owner.rooms.reconfigure(roomkeeper_host::config::GatewayConfig {
+        ping_interval: Duration::from_secs(2),
+        ..config()
+    });
     let _bob = joined(&relay, "bob").await;
     let members = async || owner.rest().get("/v1/rooms/a").await.body["members"].clone();
     sleep(Duration::from_secs(20)).await;

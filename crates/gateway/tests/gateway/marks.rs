@@ -1,6 +1,6 @@
 //! Who says that it relays without being a node: a client like any other.
 
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use serde_json::{Value, json};
 
 use crate::common::{Client, Cluster, Rest, Served, config, uuid};

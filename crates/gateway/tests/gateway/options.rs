@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::{Method, StatusCode};
-use roomkeeper_owner::{GatewayConfig, RoomDefaults};
+use roomkeeper_host::config::{GatewayConfig, RoomDefaults};
 use serde_json::{Value, json};
 
 use crate::common::{Cluster, Served, config, one_node, two_nodes, uuid};

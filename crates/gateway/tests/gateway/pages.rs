@@ -1,7 +1,7 @@
 //! Web pages, which other programs of this machine are taken for without a token, and what their browsers ask for.
 
 use http::{Method, StatusCode};
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use serde_json::json;
 
 use crate::common::{Client, Rest, Served, one_node, one_node_with, two_nodes, uuid};

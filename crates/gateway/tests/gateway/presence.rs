@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::Method;
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use roomkeeper_room::RoomOptions;
 use serde_json::{Value, json};
 use tokio::time::Instant;

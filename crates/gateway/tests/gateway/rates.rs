@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use roomkeeper_owner::{GatewayConfig, RateLimits};
+use roomkeeper_host::config::{GatewayConfig, RateLimits};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

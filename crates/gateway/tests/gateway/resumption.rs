@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::Method;
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -187,7 +187,7 @@ async fn room_is_full_for_all_nodes_together_and_after_its_owner_changed() {
     let settling = Duration::from_millis(300);
     let mut nodes = Vec::new();
     for _ in 0..3 {
-        let config = roomkeeper_owner::GatewayConfig { presence_settling: settling, ..config() };
+        let config = roomkeeper_host::config::GatewayConfig { presence_settling: settling, ..config() };
         nodes.push(Served::start(&cluster, config).await);
     }
     cluster.set_owner_of_all(nodes[0].id());

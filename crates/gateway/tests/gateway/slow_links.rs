@@ -21,7 +21,7 @@ fn publish(room: &str, bytes: usize) -> Value {
 #[tokio::test(start_paused = true)]
 async fn large_frame_passes_a_slow_link_both_ways() {
     let cluster = Cluster::new(4);
-    let config = roomkeeper_owner::GatewayConfig { ping_interval: PING_INTERVAL, ..config() };
+    let config = roomkeeper_host::config::GatewayConfig { ping_interval: PING_INTERVAL, ..config() };
     let (owner, other) =
         (Served::start(&cluster, config.clone()).await, Served::start(&cluster, config).await);
     cluster.set_owner_of_all(owner.id());
@@ -63,7 +63,7 @@ async fn client_of_the_sdk_needs_one_connection_for_a_large_message_over_a_slow_
 async fn body_that_comes_slowly_is_read_to_its_end() {
     let cluster = Cluster::new(4);
     let head_timeout = Duration::from_secs(1);
-    let config = roomkeeper_owner::GatewayConfig { head_timeout, ..config() };
+    let config = roomkeeper_host::config::GatewayConfig { head_timeout, ..config() };
     let node = Served::start(&cluster, config).await;
     cluster.set_owner_of_all(node.id());
     let gate = Gate::slow(&node.url, RATE).await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_owner::RateLimits;
+use roomkeeper_host::config::RateLimits;
 use roomkeeper_room::RoomOptions;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};

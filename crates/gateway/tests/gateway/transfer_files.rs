@@ -6,14 +6,15 @@ use bytes::Bytes;
 use http::Method;
 use http_body_util::BodyExt;
 use roomkeeper_export::{Part, Reader};
+use roomkeeper_host::{Deadline, Owner, Route, View};
 use roomkeeper_objects::FileStore;
-use roomkeeper_owner::host::{Owner, Route, View};
-use roomkeeper_owner::{Attempt, Call, Deadline, Failure, LocalRoom, StepOutcome};
+use roomkeeper_owner::{Attempt, Call, LocalRoom};
 use roomkeeper_protocol::Error;
-use roomkeeper_relay::Relayed;
+use roomkeeper_relay::{Failure, Relayed};
 use roomkeeper_room::row::FileRow;
 use roomkeeper_room::transfer::Step;
 use roomkeeper_room::{OBJECT_BYTES_MAX, PIECE_BYTES, Piece, PieceContent, read};
+use roomkeeper_transfer::StepOutcome;
 use roomkeeper_types::{FileId, LifeId, MessageId, RoomName};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -137,7 +138,9 @@ async fn embedded_files_must_fit_into_the_shard_without_those_of_the_replaced_ro
 async fn run_step(owner: &Served, step: &Bytes) -> Result<StepOutcome, Error> {
     let name: RoomName = "a".parse().unwrap();
     let call = Call::new(&name, Deadline::of_command(&owner.rooms.config(), Instant::now()));
-    let local = |room: LocalRoom, _: Attempt| async move { room.import_step(step.clone()).await };
+    let local = |room: LocalRoom, _: Attempt| async move {
+        roomkeeper_transfer::import_step(&room, step.clone()).await
+    };
     let remote = |_: Owner, _: Attempt| std::future::pending::<Relayed<StepOutcome>>();
     owner.rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::SinkExt;
 use nix::sys::socket::{setsockopt, sockopt::TcpMaxSeg};
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use roomkeeper_owner::{GatewayConfig, Hub};
+use roomkeeper_delivery::fanout::Hub;
+use roomkeeper_host::config::GatewayConfig;
 use roomkeeper_types::{NodeId, ShardId};
 use serde_json::json;
 use tokio::net::TcpListener;

@@ -1,7 +1,7 @@
 //! Each fault is given with the symptoms that it causes elsewhere, and must be the only finding.
 
 use roomkeeper_backup::ScheduleState;
-use roomkeeper_owner::metrics::FailedRequests;
+use roomkeeper_host::metrics::FailedRequests;
 use roomkeeper_types::{ClusterId, NodeId};
 
 use super::*;

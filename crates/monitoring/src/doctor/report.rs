@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roomkeeper_backup::ScheduleState;
 use roomkeeper_cluster::RoundTrip;
-use roomkeeper_owner::metrics::FailedRequests;
+use roomkeeper_host::metrics::FailedRequests;
 use roomkeeper_telemetry::{JobKind, JobStatus, Times};
 use roomkeeper_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};

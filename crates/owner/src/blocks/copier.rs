@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::join_all;
+use roomkeeper_host::{Owned, Owner, Route};
 use roomkeeper_net::shared_tick;
 use roomkeeper_protocol::Error;
 use roomkeeper_room::read::BlockDelivery;
@@ -20,7 +21,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::migration::migrate;
 use super::submit;
-use crate::host::{Owned, Owner, Route};
 use crate::rooms::Rooms;
 
 /// Between two checks whether this node owns a shard, and before a failed step is repeated.

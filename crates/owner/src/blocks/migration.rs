@@ -3,6 +3,8 @@
 //! Each block list gets a pending change, and the product's own rooms lose the limits that they had inherited from the defaults.
 
 use futures::future::try_join_all;
+use roomkeeper_host::config::fixed_retention;
+use roomkeeper_host::{Owned, View};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::read::{self, NameRange};
 use roomkeeper_room::{Blocks, Command, RowsError, SetOptions, blocker_of};
@@ -10,8 +12,6 @@ use roomkeeper_types::{OptionsChange, RoomName};
 use tokio::sync::Notify;
 
 use super::submit;
-use crate::host::{Owned, View};
-use crate::new_room::fixed_retention;
 use crate::rooms::Rooms;
 
 /// Names that one step examines.

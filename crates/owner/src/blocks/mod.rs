@@ -5,13 +5,12 @@ mod copier;
 mod migration;
 
 use futures::future::join_all;
+use roomkeeper_host::{Completion, Owned, Route, errors};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::{BlockCopy, Blocks, Command, Outcome};
 use roomkeeper_types::ShardId;
 use tokio::sync::oneshot;
 
-use crate::errors;
-use crate::host::{Completion, Owned, Route};
 use crate::rooms::Rooms;
 
 impl Rooms {

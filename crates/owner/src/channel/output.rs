@@ -8,6 +8,11 @@ use bytes::{Bytes, BytesMut};
 use futures::channel::mpsc::UnboundedReceiver;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
+use roomkeeper_delivery::fanout::{SharedPush, SubscriptionId};
+use roomkeeper_delivery::subscription::{Grant, SUSPENDED_CHECK, Subscription, Subscriptions, Turn};
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_delivery::watches::{Ticket, Unwritten};
+use roomkeeper_limits::Charge;
 use roomkeeper_protocol::{Frame, OwnerHint, Push, Seen};
 use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
 use roomkeeper_types::RoomName;
@@ -15,11 +20,6 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
 
 use super::Channel;
-use crate::app_runtime::ViewId;
-use crate::fanout::{SharedPush, SubscriptionId};
-use crate::limits::Charge;
-use crate::subscription::{Grant, SUSPENDED_CHECK, Subscription, Subscriptions, Turn};
-use crate::watches::{Ticket, Unwritten};
 
 /// An entry of the channel's queue.
 pub(super) enum Outgoing {
@@ -139,7 +139,7 @@ impl Output {
 
     async fn turn(&mut self, id: SubscriptionId) {
         let Some(subscription) = self.subscriptions.get_mut(id) else { return };
-        let turn = subscription.turn(&self.channel.rooms).await;
+        let turn = subscription.turn(&*self.channel.rooms).await;
         let room = subscription.room().clone();
         let life = subscription.life();
         self.subscriptions.requeue(id, &turn);

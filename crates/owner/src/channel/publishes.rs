@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use roomkeeper_fair::Mutex;
+use roomkeeper_host::errors;
+use roomkeeper_host::order::{Completed, Entered, Failed, Order, Ticket, WindowStatus};
 use roomkeeper_protocol::{Error, Reply};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::replier::Replier;
-use crate::errors;
 use crate::handle::Respond;
 use crate::local::Proposal;
-use crate::order::{Completed, Entered, Failed, Order, Ticket, WindowStatus};
 
 #[derive(Default)]
 pub(super) struct Publishes {

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use roomkeeper_host::errors;
+use roomkeeper_host::metrics::{Asked, ServedBy};
 use roomkeeper_protocol::{Codec, CommandId, CommandKind, Error, Reply};
 use roomkeeper_telemetry::Trace;
 use tokio::sync::OwnedSemaphorePermit;
@@ -9,9 +11,7 @@ use tokio::time::Instant;
 
 use super::Channel;
 use super::output::Outgoing;
-use crate::errors;
 use crate::handle::Respond;
-use crate::metrics::{Asked, ServedBy};
 
 /// Answers one command exactly once. If it is dropped, the answer is `unavailable`.
 pub(super) struct Replier {

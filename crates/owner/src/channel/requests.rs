@@ -4,6 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use roomkeeper_delivery::fanout::MemberId;
+use roomkeeper_delivery::subscription::{DeliveredFrom, Grant, Recipient};
+use roomkeeper_delivery::views::{FirstValue, NextValue, ViewId, Viewer, WatchGuard};
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_delivery::watches::NewValue;
+use roomkeeper_host::{Deadline, errors};
 use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{Command, Error, Join, Reply, Watch, WatchOk};
 use roomkeeper_types::LifeId;
@@ -13,14 +19,7 @@ use super::output::Outgoing;
 use super::replier::Replier;
 use super::room::RoomTask;
 use super::{Channel, SummaryWatch};
-use crate::app_runtime::{FirstValue, NextValue, ViewId, Viewer, WatchGuard};
-use crate::call::Deadline;
-use crate::errors;
-use crate::fanout::MemberId;
 use crate::handle::{Respond, RoomHandle, is_served_by_owner};
-use crate::subscription::{DeliveredFrom, Grant, Recipient};
-use crate::visibility::Reader;
-use crate::watches::NewValue;
 
 /// The replier of a command whose room has moved.
 type Unanswered = Option<Replier>;

@@ -9,6 +9,11 @@ use std::time::Duration;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::{BoxFuture, Fuse};
 use futures::{FutureExt, Stream, StreamExt};
+use roomkeeper_delivery::subscription::DeliveredFrom;
+use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_host::order::Order;
+use roomkeeper_host::router::{OWNERSHIP_ENDS, SETTLE_TIMEOUT};
+use roomkeeper_host::{Deadline, Route, errors};
 use roomkeeper_protocol::{Command, Error, Publish, Push};
 use roomkeeper_types::RoomName;
 use tokio::task::coop::cooperative;
@@ -18,15 +23,9 @@ use super::Channel;
 use super::output::Outgoing;
 use super::publishes::Publishes;
 use super::replier::Replier;
-use crate::call::{Call, Deadline};
-use crate::errors;
+use crate::call::Call;
 use crate::handle::{Respond, RoomHandle};
-use crate::host::Route;
 use crate::local::LocalRoom;
-use crate::metrics::ServedBy;
-use crate::order::Order;
-use crate::router::{OWNERSHIP_ENDS, SETTLE_TIMEOUT};
-use crate::subscription::DeliveredFrom;
 
 /// A task that nothing depends on ends after this long without a command. A customer's limit pauses a sender for no longer.
 const IDLE_MAX: Duration = Duration::from_secs(3);

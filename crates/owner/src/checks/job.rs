@@ -1,17 +1,15 @@
 //! A publish that waits for its checks, and the ways in which it ends.
 
 use futures::future::{BoxFuture, OptionFuture};
+use roomkeeper_host::{Completion, Owned, Sequence, SubmitError, Tenure, errors};
+use roomkeeper_limits::Admitted;
+use roomkeeper_limits::customers::Reservation;
 use roomkeeper_protocol::Error;
 use roomkeeper_room::{Command, Hold, NewMessage, Outcome, Publish};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::{LifeId, Offset, RoomName, UserId, Via};
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
-
-use crate::admitted::Admitted;
-use crate::customers::Reservation;
-use crate::errors;
-use crate::host::{Completion, Owned, Sequence, SubmitError, Tenure};
 
 /// No room has this next offset, so a publish that expects it is never stored.
 const NO_OFFSET: Offset = Offset(0);

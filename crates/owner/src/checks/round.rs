@@ -9,6 +9,8 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use roomkeeper_host::errors::{self, Outage};
+use roomkeeper_host::{Completion, Owned, View};
 use roomkeeper_protocol::{Error, ErrorCode, RefusedItem};
 use roomkeeper_room::{Command, NewMessage, Outcome, Refuse};
 use tokio::sync::oneshot;
@@ -18,8 +20,6 @@ use tokio_util::task::TaskTracker;
 use super::job::{Job, QueueKey};
 use super::screen::{Decision, Subject, screen};
 use super::{Check, CheckAnswer, Checks};
-use crate::errors::{self, Outage};
-use crate::host::{Completion, Owned, View};
 
 /// Refused messages that one error names.
 const ITEMS_MAX: usize = 100;

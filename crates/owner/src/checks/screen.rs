@@ -2,14 +2,13 @@
 //!
 //! The log would refuse such senders too, but by then they may have a grant, and their unchecked messages would be stored.
 
+use roomkeeper_host::{View, errors};
 use roomkeeper_protocol::{Error, RefusedItem};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Act, Authority, Command, NewMessage, PublishId, Rights, RowsError};
 use roomkeeper_types::{Access, ItemKind, LifeId, RefusalCause, Timestamp, Via};
 
 use super::job::{Job, QueueKey};
-use crate::errors;
-use crate::host::View;
 
 /// What a round needs to know of a publish.
 pub(super) struct Subject {

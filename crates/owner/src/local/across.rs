@@ -7,13 +7,12 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 use roomkeeper_auth::Identity;
+use roomkeeper_host::{Owned, Owner, Route, errors};
 use roomkeeper_protocol::{Command, Error, ErrorCode};
 use roomkeeper_relay::RelayError;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::{Instant, timeout};
 
-use crate::errors;
-use crate::host::{Owned, Owner, Route};
 use crate::rooms::Rooms;
 
 /// A command across rooms, to which each node contributes a `T`.

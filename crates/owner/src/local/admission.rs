@@ -1,14 +1,13 @@
 //! Admits a write at its room's owner, whichever transport has brought it: the user's work, the room's rate, then the customers' limits.
 
 use roomkeeper_auth::Identity;
+use roomkeeper_limits::{Admitted, Exceeded, Pause, needs_turn};
 use roomkeeper_protocol::{Command, Error, Publish};
 use roomkeeper_types::Via;
 use tokio::time::Instant;
 
 use super::LocalRoom;
 use super::limits::Charging;
-use crate::admitted::Admitted;
-use crate::limits::{Exceeded, Pause, needs_turn};
 
 impl LocalRoom {
     /// Waits for the user's turn if the publish may be expensive.

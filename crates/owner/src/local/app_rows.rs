@@ -1,6 +1,8 @@
 //! The rows of a room's app, in pages, for operators.
 
 use bytes::Bytes;
+use roomkeeper_host::{View, errors};
+use roomkeeper_limits::REPLY_BYTES;
 use roomkeeper_protocol::admin::{AppRow, AppRows, AppTimer};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read::{self, AppRange};
@@ -9,9 +11,6 @@ use roomkeeper_types::{LifeId, Timestamp};
 use serde::Deserialize;
 
 use super::LocalRoom;
-use crate::errors;
-use crate::host::View;
-use crate::limits::REPLY_BYTES;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
+use roomkeeper_host::{Owned, View};
+use roomkeeper_limits::Payer;
 use roomkeeper_protocol::{
     Badge, Command, CommandKind, Error, ErrorCode, Reply, Unread, UnreadOk, decode_reply_json,
 };
@@ -16,8 +18,6 @@ use roomkeeper_types::{Action, LifeId, NotifyLevel, ReadMark, RoomName, Timestam
 
 use super::across::{Across, Answers, Partial};
 use super::current_view;
-use crate::host::{Owned, View};
-use crate::limits::Payer;
 use crate::rooms::Rooms;
 use crate::tails::Tails;
 

@@ -109,7 +109,7 @@ impl LocalRoom {
         let inviters: Vec<UserId> = by.into_iter().chain([identity.user().clone()]).collect();
         let name = self.name.clone();
         let is_grant = matches!(invitation, Invitation::Grant(_));
-        let find_blocker = move |view: &crate::host::View| {
+        let find_blocker = move |view: &roomkeeper_host::View| {
             let room = read::room(view, &name)?;
             let users = match (&invitation, &room) {
                 (Invitation::Members(users), None) => users.as_slice(),

@@ -2,6 +2,9 @@
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
+use roomkeeper_host::{Completion, errors};
+use roomkeeper_limits::Admitted;
+use roomkeeper_limits::customers::Reservation;
 use roomkeeper_protocol::Error;
 use roomkeeper_room::Command;
 use roomkeeper_types::Via;
@@ -9,11 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use super::{LocalRoom, Proposal};
-use crate::admitted::Admitted;
 use crate::checks::{Job, Reply};
-use crate::customers::Reservation;
-use crate::errors;
-use crate::host::Completion;
 
 /// The sender's side of a publish.
 pub(super) struct Waiter {

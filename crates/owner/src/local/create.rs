@@ -1,6 +1,7 @@
 //! Creates a room: on request, or when a client joins or publishes to a missing one.
 
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{self as protocol, Conversation, Create, CreateOk, Error, Publish};
 use roomkeeper_room::read::RoomInfo;
 use roomkeeper_room::{
@@ -11,7 +12,6 @@ use roomkeeper_types::{Access, AppName, ItemKind, LifeId, MessageId, RoomName, V
 use super::LocalRoom;
 use super::proofs::check_proofs_enabled;
 use super::write::unexpected;
-use crate::errors;
 use crate::rooms::Rooms;
 
 impl LocalRoom {
@@ -186,7 +186,7 @@ impl LocalRoom {
 }
 
 /// Checks that a new room may have this app.
-pub(crate) fn check_app(rooms: &Rooms, room: &RoomName, app: &AppName) -> Result<(), Error> {
+pub fn check_app(rooms: &Rooms, room: &RoomName, app: &AppName) -> Result<(), Error> {
     if !rooms.apps.is_deployed(app) {
         return Err(errors::no_app(app));
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_host::{Completion, View, errors};
 use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{Commit, CommitOk, Error};
 use roomkeeper_room::read::{RoomInfo, Tail};
@@ -12,8 +13,6 @@ use roomkeeper_types::{LifeId, Offset, ReadMark};
 
 use super::LocalRoom;
 use super::write::unexpected;
-use crate::errors;
-use crate::host::{Completion, View};
 use crate::tails::Tails;
 
 /// How far a consumer has come.

@@ -5,7 +5,10 @@ use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 use roomkeeper_auth::{Action, Identity, LinkHolder};
+use roomkeeper_host::file_wire::{Answer, FileInfo, Parcel, READ_BYTES, Read, StoredObject};
+use roomkeeper_host::{View, errors};
 use roomkeeper_identity::forbidden;
+use roomkeeper_limits::{Bill, Payer};
 use roomkeeper_protocol::{Error, ErrorCode, LinksOk};
 use roomkeeper_room::read::{self, AttachedFile};
 use roomkeeper_room::row::FileRow;
@@ -15,10 +18,6 @@ use roomkeeper_types::{Attachment, FileId, LifeId, Offset};
 use tokio::time::Instant;
 
 use super::LocalRoom;
-use crate::errors;
-use crate::files::{Answer, FileInfo, Parcel, READ_BYTES, Read, StoredObject};
-use crate::host::View;
-use crate::limits::{Bill, Payer};
 
 /// Either one allows a download.
 const ACTIONS: [Action; 2] = [Action::History, Action::Subscribe];

@@ -4,6 +4,8 @@
 //! hold every acked change.
 
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::visibility::{Reader, Visibility};
+use roomkeeper_host::{View, errors};
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, GrantEntry, GrantOk, Grants, GrantsOk};
 use roomkeeper_room::read::{self, RoomInfo};
@@ -12,9 +14,6 @@ use roomkeeper_types::{Access, Action, LifeId, MessageId};
 
 use super::LocalRoom;
 use super::write::unexpected;
-use crate::errors;
-use crate::host::View;
-use crate::visibility::{Reader, Visibility};
 
 /// Grants of a list that names no limit.
 const LIMIT_DEFAULT: u32 = 100;

@@ -1,15 +1,13 @@
-//! Confirms, rolls back and lists a room's holds. A publish creates them.
+//! Confirms and rolls back a room's holds. A publish creates them.
 
-use roomkeeper_protocol::{Error, HoldOk, HoldRef, Push};
-use roomkeeper_room::{Command, HoldId, HoldRef as HoldRefEntry, Outcome, RowsError, read};
+use roomkeeper_limits::customers::Reservation;
+use roomkeeper_protocol::{Error, HoldOk, HoldRef};
+use roomkeeper_room::{Command, HoldRef as HoldRefEntry, Outcome};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{LifeId, RoomName, UserId};
+use roomkeeper_types::UserId;
 
 use super::LocalRoom;
 use super::write::unexpected;
-use crate::customers::Reservation;
-use crate::fanout::to_protocol;
-use crate::host::View;
 
 impl LocalRoom {
     /// Appends the messages of a hold.
@@ -45,24 +43,4 @@ impl LocalRoom {
     fn hold_entry(&self, from: UserId, hold: HoldRef) -> HoldRefEntry {
         HoldRefEntry { room: self.name.clone(), life: hold.room.life, from, ids: hold.ids }
     }
-}
-
-/// Open holds of a life after `after`, as pushes, and where to continue. At least one, and then up to `max_bytes`.
-///
-/// # Errors
-/// The rows could not be read.
-pub(crate) fn open_holds(
-    view: &View,
-    (room, life): (&RoomName, LifeId),
-    after: Option<HoldId>,
-    max_bytes: usize,
-) -> Result<(Vec<Push>, Option<HoldId>), RowsError> {
-    let open = read::holds(view, life, after, max_bytes)?;
-    let last = open.last().map(|hold| hold.id);
-    let held = open.into_iter().map(|hold| Push::Held {
-        room: room.clone(),
-        items: hold.items.into_iter().map(to_protocol).collect(),
-        expires: hold.expires,
-    });
-    Ok((held.collect(), last))
 }

@@ -1,14 +1,14 @@
 //! The part of a join that reads: where a subscription begins, and what its client may see. It leaves nothing behind.
 
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::View;
 use roomkeeper_protocol::{Error, From, JoinOk};
 use roomkeeper_room::CursorId;
 use roomkeeper_types::{Access, Action, ConsumerId, LifeId, Offset};
 
 use super::read::Span;
 use super::{LocalRoom, VisibleRoom};
-use crate::host::View;
-use crate::visibility::Reader;
 
 /// What a join has read, all in one snapshot.
 pub(crate) struct Start {

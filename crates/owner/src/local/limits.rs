@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_delivery::visibility::Reader;
 use roomkeeper_fair::Mutex;
+use roomkeeper_host::{View, errors};
+use roomkeeper_limits::customers::{
+    Bound, Denial, Load, MESSAGE_OVERHEAD, ROOM_BYTES_MIN, Reservation, Verdict,
+};
 use roomkeeper_protocol::{Command, Error, HoldRef, NewMessage, Publish};
 use roomkeeper_room::{RowsError, is_notice_room, read};
 use roomkeeper_types::{ItemKind, LifeId, MessageId, RoomName, Via};
 use tokio::time::{Instant, timeout_at};
 
 use super::LocalRoom;
-use crate::customers::{Bound, Denial, Load, MESSAGE_OVERHEAD, ROOM_BYTES_MIN, Reservation, Verdict};
-use crate::errors;
-use crate::host::View;
-use crate::visibility::Reader;
 
 /// Longest wait for measurements. Then an estimate decides.
 const MEASURE_WAIT: Duration = Duration::from_secs(2);

@@ -5,6 +5,10 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::fanout::to_protocol;
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::{Owned, View};
+use roomkeeper_limits::{Payer, REPLY_BYTES, room_size};
 use roomkeeper_protocol::{
     Command, CommandKind, Error, Reply, RoomSummary, Rooms as ListRooms, RoomsOk, decode_reply_json,
 };
@@ -17,12 +21,8 @@ use super::across::{Across, Answers, Partial};
 use super::cursors::Cursor;
 use super::read::counting;
 use super::view_in_time;
-use crate::fanout::to_protocol;
-use crate::host::{Owned, View};
-use crate::limits::{Payer, REPLY_BYTES, room_size};
 use crate::rooms::Rooms;
 use crate::tails::Tails;
-use crate::visibility::Reader;
 
 /// Rooms of a list that names no limit.
 const LIMIT_DEFAULT: u32 = 100;

@@ -3,13 +3,14 @@
 use std::net::IpAddr;
 
 use roomkeeper_auth::Identity;
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::{Act, Command, Delete as DeleteEntry, Outcome, RoomOptions, SetOptions, Trash, Trim};
 use roomkeeper_types::{LifeId, OptionsChange};
 
 use super::LocalRoom;
 use super::write::unexpected;
-use crate::{audit, errors};
+use crate::audit;
 
 impl LocalRoom {
     /// Deletes the room and all its messages for good.

@@ -4,12 +4,12 @@
 //! in the command. If the room is replaced meanwhile, the log refuses the command.
 
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{Command, Error};
 use roomkeeper_room::read::RoomInfo;
 use roomkeeper_types::{Access, LifeId};
 
 use super::LocalRoom;
-use crate::errors;
 
 /// A life with grants that had the room's name.
 #[derive(Clone, Copy)]

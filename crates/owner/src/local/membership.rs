@@ -3,13 +3,14 @@
 use std::net::IpAddr;
 
 use roomkeeper_auth::Identity;
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{self as protocol, Error, ErrorCode, RoomRef};
 use roomkeeper_room::{Command, Membership, MembershipChange, Outcome, read};
 use roomkeeper_types::{DirectMeta, LifeId, MessageId, UserId};
 
 use super::LocalRoom;
 use super::write::unexpected;
-use crate::{audit, errors};
+use crate::audit;
 
 /// How often a last member tries again, if others arrive and leave between its two commands.
 const LEAVE_ATTEMPTS: usize = 3;

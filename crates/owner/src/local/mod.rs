@@ -25,7 +25,6 @@ mod read;
 mod retention;
 mod search;
 mod signal;
-mod transfer;
 mod uploads;
 mod write;
 
@@ -36,6 +35,9 @@ use std::sync::{Arc, OnceLock};
 use roomkeeper_auth::{Identity, LinkHolder};
 use roomkeeper_cluster::from_memory;
 use roomkeeper_fair::Mutex;
+use roomkeeper_host::router::OWNERSHIP_ENDS;
+use roomkeeper_host::{Owned, SubmitError, View, errors};
+use roomkeeper_limits::{Bill, Pause, Payer};
 use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::{GrantChange, Refusal, RowsError};
@@ -44,26 +46,20 @@ use roomkeeper_types::{Actions, RoomName, ShardId};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::task::TaskTracker;
 
-use crate::errors;
-use crate::host::{Owned, SubmitError, View};
-use crate::limits::{Bill, Pause, Payer};
 use crate::rooms::Rooms;
-use crate::router::OWNERSHIP_ENDS;
 use blocks::Invitation;
 use limits::LastDenial;
 use members_only::GrantedLife;
 
 pub use app_rows::RowsQuery;
-pub(crate) use create::check_app;
+pub use create::check_app;
 pub use cursors::Cursor;
 pub use grants::VisibleRoom;
-pub(crate) use holds::open_holds;
 pub(crate) use join::Start;
 pub use notifications::Notifications;
-pub(crate) use proofs::check_proofs_enabled;
+pub use proofs::check_proofs_enabled;
 pub use proofs::{Proven, Wanted};
-pub use transfer::StepOutcome;
-pub use write::{Proposal, publish_of};
+pub use write::{Proposal, publish_of, unexpected};
 
 /// A room, existing or not, of a shard that this node owns. Each command checks whether it still does.
 ///
@@ -107,7 +103,7 @@ struct Learned {
 
 impl LocalRoom {
     /// The room of this name. `owned` is the shard that holds it, or would.
-    pub(crate) fn new(rooms: Arc<Rooms>, owned: Owned, name: RoomName) -> Self {
+    pub fn new(rooms: Arc<Rooms>, owned: Owned, name: RoomName) -> Self {
         Self {
             rooms,
             owned,
@@ -156,7 +152,7 @@ impl LocalRoom {
     }
 
     /// The error for a command that the log refused.
-    pub(crate) fn refused(&self, refusal: &Refusal) -> Error {
+    pub fn refused(&self, refusal: &Refusal) -> Error {
         match refusal {
             Refusal::WrongShard(to) if *to != self.rooms.host.hash_shard(&self.name) => self.went_to(*to),
             // It was placed here, and does not exist.
@@ -196,7 +192,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `unavailable` without a quorum, `timeout`.
-    async fn current_view(&self) -> Result<View, Error> {
+    pub async fn current_view(&self) -> Result<View, Error> {
         Ok(self.metered(current_view(&self.rooms, &self.owned).await?))
     }
 
@@ -211,7 +207,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// As [`LocalRoom::wait_for_rows`].
-    async fn read<T: Send + 'static>(
+    pub async fn read<T: Send + 'static>(
         &self,
         view: &View,
         read: impl Fn(&View) -> Result<T, RowsError> + Send + 'static,
@@ -229,7 +225,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `unavailable`: the ownership has ended; `timeout`, `internal`.
-    pub(crate) async fn wait_for_rows<T: Send + 'static>(
+    pub async fn wait_for_rows<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
     ) -> Result<T, Error> {
@@ -246,7 +242,7 @@ impl LocalRoom {
 ///
 /// # Errors
 /// `unavailable` without a quorum, `timeout`.
-pub(crate) async fn current_view(rooms: &Rooms, owned: &Owned) -> Result<View, Error> {
+pub async fn current_view(rooms: &Rooms, owned: &Owned) -> Result<View, Error> {
     view_in_time(rooms, owned.read()).await
 }
 

@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::fanout::current_to_protocol;
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::View;
+use roomkeeper_limits::Payer;
 use roomkeeper_protocol::{Error, encode_message_json};
 use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{self, Notified, RoomInfo, Tail};
@@ -11,10 +15,6 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::LocalRoom;
-use crate::fanout::current_to_protocol;
-use crate::host::View;
-use crate::limits::Payer;
-use crate::visibility::Reader;
 
 /// Whom a message notifies now. `completed` and the content are missing if that is nobody.
 #[derive(Debug, Default, Serialize)]

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::fanout::current_to_protocol;
+use roomkeeper_limits::REPLY_BYTES;
 use roomkeeper_protocol::{Cause, Direction, Error, ErrorCode, Page, PageOk, Start};
 use roomkeeper_room::Command;
 use roomkeeper_room::read::{self, PageError, PageQuery, PageReader};
@@ -11,8 +13,6 @@ use tokio::time::Instant;
 
 use super::LocalRoom;
 use super::read::LIMIT_DEFAULT;
-use crate::fanout::current_to_protocol;
-use crate::limits::REPLY_BYTES;
 
 /// How long one request extends the index of a room that an earlier format has filled.
 const INDEXING_MAX: Duration = Duration::from_secs(2);

@@ -5,6 +5,10 @@ use std::time::Duration;
 
 use roomkeeper_auth::{Action, Checkpoint, Identity, NoteSigner};
 use roomkeeper_cluster::ProofKey;
+use roomkeeper_delivery::fanout::to_protocol;
+use roomkeeper_delivery::visibility::Anchors;
+use roomkeeper_host::{View, errors};
+use roomkeeper_limits::REPLY_BYTES;
 use roomkeeper_protocol::Error;
 use roomkeeper_room::lineage::original_life;
 use roomkeeper_room::read::{self, RoomInfo};
@@ -13,12 +17,7 @@ use roomkeeper_types::{ClusterId, LifeId, Offset, UserId};
 use tokio::time::timeout;
 
 use super::{LocalRoom, VisibleRoom};
-use crate::errors;
-use crate::fanout::to_protocol;
-use crate::host::View;
-use crate::limits::REPLY_BYTES;
 use crate::rooms::Rooms;
-use crate::visibility::Anchors;
 
 /// Messages of a page that names no limit, and the most of one. Each proof has a hash of 44 characters for every doubling of the
 /// room's messages.
@@ -52,7 +51,7 @@ const SPREAD: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// `bad_request`: no operator has enabled proofs.
-pub(crate) async fn check_proofs_enabled(rooms: &Rooms) -> Result<(), Error> {
+pub async fn check_proofs_enabled(rooms: &Rooms) -> Result<(), Error> {
     let mut keys = rooms.host.proof_keys();
     let enabled = timeout(SPREAD, keys.wait_for(|keys| !keys.is_empty())).await;
     match enabled {

@@ -3,6 +3,12 @@
 use std::time::Duration;
 
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::fanout::{Counting, MemberId, to_protocol};
+use roomkeeper_delivery::subscription::open_holds;
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_delivery::visibility::{Anchors, Reader};
+use roomkeeper_host::{Owned, View, errors};
+use roomkeeper_limits::{REPLY_BYTES, item_size};
 use roomkeeper_protocol::{
     Error, ErrorCode, From, History, HistoryOk, Isolation, Presence, PresenceOk, Push, Watch, WatchOk,
     decode_summary_args_json,
@@ -13,15 +19,8 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Access, Action, Life, LifeId, Offset};
 use tokio::time::Instant;
 
-use super::holds::open_holds;
 use super::{LocalRoom, VisibleRoom};
-use crate::app_runtime::ViewId;
-use crate::errors;
-use crate::fanout::{Counting, MemberId, to_protocol};
-use crate::host::{Owned, View};
-use crate::limits::{REPLY_BYTES, item_size};
 use crate::summaries;
-use crate::visibility::{Anchors, Reader};
 
 /// Items of a history that names no limit.
 pub(super) const LIMIT_DEFAULT: u32 = 100;
@@ -39,7 +38,7 @@ impl LocalRoom {
     }
 
     /// The room's state in a given view. At most two gets.
-    pub(crate) async fn find_in(&self, view: &View, life: Option<LifeId>) -> Result<Option<RoomInfo>, Error> {
+    pub async fn find_in(&self, view: &View, life: Option<LifeId>) -> Result<Option<RoomInfo>, Error> {
         let name = self.name.clone();
         let find = move |view: &View| match read::room(view, &name)? {
             Some(info) => Ok((Some(info), None)),

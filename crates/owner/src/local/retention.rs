@@ -1,13 +1,13 @@
 //! Counts what a change of a room's limits would delete.
 
 use roomkeeper_auth::Identity;
+use roomkeeper_host::errors;
 use roomkeeper_protocol::Error;
 use roomkeeper_protocol::admin::Deletions;
 use roomkeeper_room::{Act, read};
 use roomkeeper_types::{LifeId, OptionsChange};
 
 use super::LocalRoom;
-use crate::errors;
 
 /// Bounds the read to 100,000 items or 100 MiB.
 const PAGES_MAX: usize = 100;

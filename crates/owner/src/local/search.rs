@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::{Owned, View, errors};
+use roomkeeper_limits::Payer;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Rooms as ListRooms, Search, SearchOk};
 use roomkeeper_room::{RowsError, read};
 use roomkeeper_types::{Action, LifeId};
@@ -14,12 +17,8 @@ use tokio::time::Instant;
 use super::across::{Across, Answers, Partial};
 use super::list::visible_names;
 use super::{LocalRoom, current_view};
-use crate::errors;
-use crate::host::{Owned, View};
-use crate::limits::Payer;
 use crate::rooms::Rooms;
 use crate::search::{Plan, SearchPage, Searched};
-use crate::visibility::Reader;
 
 /// Most rooms that one node searches for one command.
 const ROOMS_MAX: usize = 2_000;

@@ -1,14 +1,14 @@
 //! Sends signals. They are not stored, so they bypass the shard's log.
 
 use roomkeeper_auth::Identity;
+use roomkeeper_delivery::fanout::SharedPush;
 use roomkeeper_fair::Rate;
+use roomkeeper_host::errors;
+use roomkeeper_host::metrics::Limit;
 use roomkeeper_protocol::{Error, Push, Signal, SignalPush};
 use roomkeeper_room::Act;
 
 use super::LocalRoom;
-use crate::errors;
-use crate::fanout::SharedPush;
-use crate::metrics::Limit;
 
 impl LocalRoom {
     /// Sends a signal to the room's subscribers, including the sender. At most once: clients that are away or lag

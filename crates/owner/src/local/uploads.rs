@@ -1,7 +1,11 @@
 //! The owner's part of uploads. The log checks the uploader's grant for each step that adds something.
 
 use roomkeeper_auth::Identity;
+use roomkeeper_host::file_wire::{Answer, NewObject, Parcel, Request, Step, UploadState};
+use roomkeeper_host::metrics::Limit;
+use roomkeeper_host::{View, errors};
 use roomkeeper_identity::check_uploader;
+use roomkeeper_limits::customers::Reservation;
 use roomkeeper_protocol::{Cause, Error};
 use roomkeeper_room::row::FileRow;
 use roomkeeper_room::{
@@ -13,11 +17,7 @@ use tokio::time::Instant;
 
 use super::LocalRoom;
 use super::write::unexpected;
-use crate::customers::Reservation;
-use crate::errors;
-use crate::files::{Answer, FilePlace, NewObject, Parcel, Request, Step, UploadState};
-use crate::host::View;
-use crate::metrics::Limit;
+use crate::file_place::FilePlace;
 
 /// The unattached uploads of one user in one shard, and their embedded bytes.
 const UPLOADS_PER_USER: u32 = 100;
@@ -137,7 +137,8 @@ impl LocalRoom {
         }
     }
 
-    pub(super) fn check_disk(&self) -> Result<(), Error> {
+    /// Refuses embedded bytes while the disk of one of the shard's replicas is nearly full.
+    pub fn check_disk(&self) -> Result<(), Error> {
         let Some(node) = self.rooms.host.replica_without_upload_space(self.owned.shard(), 0) else {
             return Ok(());
         };

@@ -3,6 +3,9 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use roomkeeper_auth::Identity;
+use roomkeeper_host::{Completion, Sequence, SubmitError, errors};
+use roomkeeper_limits::Admitted;
+use roomkeeper_limits::customers::Reservation;
 use roomkeeper_protocol::{self as protocol, Data, Error, ErrorCode, Publish, PublishOk};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::{
@@ -17,10 +20,6 @@ use tokio::time::Instant;
 use super::LocalRoom;
 use super::checked::Waiter;
 use super::limits::Charging;
-use crate::admitted::Admitted;
-use crate::customers::Reservation;
-use crate::errors;
-use crate::host::{Completion, Sequence, SubmitError};
 
 /// How a publish is proposed.
 #[derive(Clone)]
@@ -96,7 +95,8 @@ impl LocalRoom {
         self.published(outcome, count).map_err(|error| Failure { error, cause })
     }
 
-    pub(super) async fn submit(&self, command: Command) -> Result<Outcome, Error> {
+    /// Proposes a log command, and waits for its outcome. A refusal becomes an error.
+    pub async fn submit(&self, command: Command) -> Result<Outcome, Error> {
         self.submit_reserved(command, Reservation::default()).await
     }
 
@@ -283,7 +283,7 @@ async fn await_outcome(
 }
 
 /// The error for an outcome that belongs to another command.
-pub(crate) fn unexpected(outcome: &Outcome) -> Error {
+pub fn unexpected(outcome: &Outcome) -> Error {
     tracing::error!(?outcome, "a command had the outcome of another one");
     Error::new(ErrorCode::Internal, "the server mixed up the outcomes of two commands")
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use lru::LruCache;
 use roomkeeper_cluster::Reads;
 use roomkeeper_fair::Mutex;
+use roomkeeper_host::Host;
 use roomkeeper_room::{RowsError, read};
 use roomkeeper_types::{LifeId, ShardId};
 use tokio::sync::Notify;
@@ -20,7 +21,6 @@ use super::cache::FilterCache;
 use super::span::Reader;
 use super::store::FilterStore;
 use super::update::{Update, UpdateError, Updated};
-use crate::host::Host;
 
 pub(super) const REVIEW_EVERY: Duration = Duration::from_secs(600);
 /// Lets the replicas replay their logs first.

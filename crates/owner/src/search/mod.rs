@@ -33,16 +33,16 @@ use std::time::Duration;
 
 use prometheus_client::registry::Registry;
 use roomkeeper_cluster::Reads;
+use roomkeeper_delivery::fanout::Hub;
 use roomkeeper_fair::Mutex;
+use roomkeeper_host::Host;
+use roomkeeper_host::metrics::Limited;
 use roomkeeper_relay::Peers;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{ItemKind, ShardId, Via};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use crate::fanout::Hub;
-use crate::host::Host;
-use crate::metrics::Limited;
 use announcer::announce_rooms;
 use bookmarks::Bookmarks;
 use cache::FilterCache;

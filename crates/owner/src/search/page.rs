@@ -5,12 +5,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use roomkeeper_limits::{REPLY_BYTES, hit_size};
 use roomkeeper_protocol::{CommandKind, Hit, Reply, SearchOk, decode_reply_json, encode_reply_json};
 use roomkeeper_search::Position;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-
-use crate::limits::{REPLY_BYTES, hit_size};
 
 /// All hits between the start of a page and its end, in some rooms.
 #[derive(Debug, Default)]

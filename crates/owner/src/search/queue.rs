@@ -7,11 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_fair::{KeyedPermit, KeyedSemaphore};
+use roomkeeper_host::metrics::{Limit, Limited};
+use roomkeeper_limits::{Account, Bound, Exceeded};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
-
-use crate::limits::{Account, Bound, Exceeded};
-use crate::metrics::{Limit, Limited};
 
 const SLOTS: u32 = 8;
 /// How long a search waits for its user's turn, and then for a slot.

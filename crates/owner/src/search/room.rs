@@ -3,6 +3,8 @@
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
+use roomkeeper_delivery::fanout::current_to_protocol;
+use roomkeeper_host::View;
 use roomkeeper_protocol::Hit;
 use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{RoomInfo, Version};
@@ -12,8 +14,6 @@ use roomkeeper_types::{Epoch, Offset, Timestamp};
 use super::Plan;
 use super::filters::RoomFilters;
 use super::span::{Reader, read_span, spend_bytes, text_of};
-use crate::fanout::current_to_protocol;
-use crate::host::View;
 
 /// A room that a reader may search.
 pub(crate) struct Searched {

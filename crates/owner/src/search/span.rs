@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use roomkeeper_fair::spend;
+use roomkeeper_host::View;
 use roomkeeper_room::read::{self, SearchReader, Version};
 use roomkeeper_room::{Item, RowsError};
 use roomkeeper_search::{Coverage, FilterBuilder, SPAN_ITEMS, Span, Text, span_start};
 use roomkeeper_types::{Offset, Timestamp};
-
-use crate::host::View;
 
 /// A read stops inside its span after this much. That span gets no filter.
 const READ_BYTES: usize = 1 << 20;

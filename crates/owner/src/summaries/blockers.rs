@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use roomkeeper_delivery::summaries::wire::Position;
+use roomkeeper_host::View;
 use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{self, Growth};
 use roomkeeper_types::UserId;
-
-use super::wire::Position;
-use crate::host::View;
 
 /// The users with blocks who have got a position in the room, and whether it hides the room's preview.
 #[derive(Default)]

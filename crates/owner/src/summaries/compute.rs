@@ -3,6 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use roomkeeper_delivery::summaries::wire::{
+    Answer, Ask, Conversation, Counts, Interest, Mark, Position, Preview, Report, RoomState, Update,
+};
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::{View, errors};
+use roomkeeper_limits::{Bill, Payer, WorkAccounts};
 use roomkeeper_protocol::{Error, SummaryArgs};
 use roomkeeper_room::read::{self, Growth, RoomInfo, Tail};
 use roomkeeper_room::{BlockList, RowsError};
@@ -10,16 +16,9 @@ use roomkeeper_types::{RoomName, ShardId, Timestamp, UserId};
 use tokio::time::Instant;
 
 use super::blockers::Blockers;
-use super::conversation::SentConversation;
+use super::conversation::{SentConversation, complete_conversation};
 use super::parts::{read_position, read_preview, state_of};
 use super::user_filter::UserFilter;
-use super::wire::{
-    Answer, Ask, Conversation, Counts, Interest, Mark, Position, Preview, Report, RoomState, Update,
-};
-use crate::errors;
-use crate::host::View;
-use crate::limits::{Bill, Payer, WorkAccounts};
-use crate::visibility::Reader;
 
 /// Most marks of one job. The lines of further users ask.
 const MARKS_MAX: usize = 250;
@@ -238,7 +237,8 @@ impl Job {
         };
         let wants_seen = self.interests.values().any(|interest| interest.wants_seen);
         let unchanged = self.unchanged_conversation(&room, growth.as_ref());
-        let conversation = unchanged.complete(rows, &room, wants_seen, self.users.union(&self.moved))?;
+        let conversation =
+            complete_conversation(unchanged, rows, &room, wants_seen, self.users.union(&self.moved))?;
         let mut blocks_concern = match is_unchanged {
             true => Vec::new(),
             false => self.memory.blockers.concerned(rows, growth.as_ref())?,

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use roomkeeper_delivery::summaries::wire::{Conversation, ConversationUpdate, Interest, Meta, Seen};
+use roomkeeper_host::View;
 use roomkeeper_protocol::SummaryArgs;
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{CursorId, RowsError};
@@ -10,8 +12,6 @@ use roomkeeper_types::{NotifyLevel, SMALL_ROOM_GRANTS, UserId};
 use serde_json::value::RawValue;
 
 use super::compute::FollowerId;
-use super::wire::{Conversation, ConversationUpdate, Interest, Meta, Seen};
-use crate::host::View;
 
 /// The room's `meta`, for a value that serde writes.
 pub(crate) fn read_meta(rows: &View, room: &RoomInfo) -> Result<Option<Box<RawValue>>, RowsError> {
@@ -19,44 +19,32 @@ pub(crate) fn read_meta(rows: &View, room: &RoomInfo) -> Result<Option<Box<RawVa
     meta.transpose().map_err(|error| RowsError::Io(error.into()))
 }
 
-impl Conversation {
-    /// Reads the parts that are empty in `self`, and the cursors of the `moved` users. `None`: all parts would be empty.
-    pub(super) fn complete<'u>(
-        self,
-        rows: &View,
-        room: &RoomInfo,
-        wants_seen: bool,
-        moved: impl Iterator<Item = &'u UserId>,
-    ) -> Result<Option<Self>, RowsError> {
-        let default_level =
-            Some(NotifyLevel::Default.effective(room.grants)).filter(|level| *level != NotifyLevel::All);
-        if !room.has_meta && !room.names_members() && !room.receipts && default_level.is_none() {
-            return Ok(None);
-        }
-        let meta = match self.meta {
-            Some(meta) if room.has_meta => Some(meta),
-            Some(_) | None => read_meta(rows, room)?.map(|json| Meta(json.into())),
-        };
-        let has_members = room.names_members() && !self.members.is_empty();
-        let members = if has_members { self.members } else { read::first_members(rows, room)? };
-        let seen: Option<Arc<Seen>> = match self.seen {
-            _ if !wants_seen || !room.receipts || room.grants > SMALL_ROOM_GRANTS => None,
-            Some(seen) => Some(with_moves(seen, rows, room, moved)?),
-            None => Some(Arc::new(read::seen(rows, room)?.into_iter().collect())),
-        };
-        let member_count = if room.names_members() { room.grants } else { 0 };
-        Ok(Some(Self { meta, members, member_count, receipts: room.receipts, default_level, seen }))
+/// Reads the parts that are empty in `known`, and the cursors of the `moved` users. `None`: all parts would be empty.
+pub(super) fn complete_conversation<'u>(
+    known: Conversation,
+    rows: &View,
+    room: &RoomInfo,
+    wants_seen: bool,
+    moved: impl Iterator<Item = &'u UserId>,
+) -> Result<Option<Conversation>, RowsError> {
+    let default_level =
+        Some(NotifyLevel::Default.effective(room.grants)).filter(|level| *level != NotifyLevel::All);
+    if !room.has_meta && !room.names_members() && !room.receipts && default_level.is_none() {
+        return Ok(None);
     }
-
-    /// Whether the two look the same to a line without the argument `seen`.
-    pub fn is_described_as(&self, other: &Self) -> bool {
-        let Self { meta, members, member_count, receipts, default_level, seen: _ } = self;
-        *meta == other.meta
-            && *members == other.members
-            && *member_count == other.member_count
-            && *receipts == other.receipts
-            && *default_level == other.default_level
-    }
+    let meta = match known.meta {
+        Some(meta) if room.has_meta => Some(meta),
+        Some(_) | None => read_meta(rows, room)?.map(|json| Meta(json.into())),
+    };
+    let has_members = room.names_members() && !known.members.is_empty();
+    let members = if has_members { known.members } else { read::first_members(rows, room)? };
+    let seen: Option<Arc<Seen>> = match known.seen {
+        _ if !wants_seen || !room.receipts || room.grants > SMALL_ROOM_GRANTS => None,
+        Some(seen) => Some(with_moves(seen, rows, room, moved)?),
+        None => Some(Arc::new(read::seen(rows, room)?.into_iter().collect())),
+    };
+    let member_count = if room.names_members() { room.grants } else { 0 };
+    Ok(Some(Conversation { meta, members, member_count, receipts: room.receipts, default_level, seen }))
 }
 
 fn with_moves<'u>(
@@ -75,20 +63,6 @@ fn with_moves<'u>(
         };
     }
     Ok(seen)
-}
-
-impl ConversationUpdate {
-    /// The whole conversation, at a follower that had `former`.
-    pub fn apply(self, former: Option<&Conversation>) -> Conversation {
-        let mut whole = self.news;
-        if self.keeps_meta {
-            whole.meta = former.and_then(|former| former.meta.clone());
-        }
-        if self.keeps_seen {
-            whole.seen = former.and_then(|former| former.seen.clone());
-        }
-        whole
-    }
 }
 
 /// The conversation that the owner has last read, and the followers that have its long parts.

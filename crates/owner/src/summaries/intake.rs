@@ -11,10 +11,10 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, FuturesOrdered, SelectAll};
 use futures::{FutureExt, StreamExt};
+use roomkeeper_delivery::summaries::wire::{Ask, Request};
 use tokio::time::{Instant, sleep_until};
 
 use super::compute::FollowerId;
-use super::wire::{Ask, Request};
 
 /// Most requests of one batch.
 const REQUESTS_MAX: usize = 1_024;
@@ -112,7 +112,7 @@ mod tests {
     use tokio::time::{sleep, timeout};
 
     use super::*;
-    use crate::summaries::wire::FirstAsk;
+    use roomkeeper_delivery::summaries::wire::FirstAsk;
 
     const TRIP: Duration = Duration::from_millis(100);
 

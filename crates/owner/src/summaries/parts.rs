@@ -1,6 +1,13 @@
 //! Reads the parts of a summary: the room's state, its preview, and one user's position.
 
 use bytes::Bytes;
+use roomkeeper_delivery::fanout::current_to_protocol;
+use roomkeeper_delivery::summaries::value::{LineArgs, Shared};
+use roomkeeper_delivery::summaries::wire::{
+    Conversation, Granted, Hidden, Position, Preview, Replies, RoomState, Settings,
+};
+use roomkeeper_delivery::visibility::Reader;
+use roomkeeper_host::{View, errors};
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, SummaryArgs, encode_message_json};
 use roomkeeper_room::read::{self, RoomInfo, Tail};
@@ -8,12 +15,7 @@ use roomkeeper_room::{BlockList, CursorId, RowsError, granted_actions};
 use roomkeeper_types::{Access, Action, ConsumerId, SMALL_ROOM_GRANTS, Timestamp};
 use serde_json::value::RawValue;
 
-use super::value::{LineArgs, Shared};
-use super::wire::{Conversation, Granted, Hidden, Position, Preview, Replies, RoomState, Settings};
-use crate::errors;
-use crate::fanout::current_to_protocol;
-use crate::host::View;
-use crate::visibility::Reader;
+use super::conversation::complete_conversation;
 
 /// The value of a summary that nobody watches.
 pub(crate) fn read_once(
@@ -33,7 +35,8 @@ pub(crate) fn read_once(
         Err(error) => return Ok(Err(error)),
     };
     let conversation =
-        Conversation::default().complete(rows, room, args.seen, std::iter::empty())?.map(Box::new);
+        complete_conversation(Conversation::default(), rows, room, args.seen, std::iter::empty())?
+            .map(Box::new);
     Ok(Ok(Shared { state: state_of(room), preview, readers: 0, conversation }.encode(&position, &args)))
 }
 

@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use roomkeeper_cluster::from_memory;
+use roomkeeper_delivery::summaries::wire::Report;
+use roomkeeper_host::{Owned, View};
+use roomkeeper_limits::WorkAccounts;
 use roomkeeper_room::{Rows, RowsError, Visitor};
 use roomkeeper_types::Timestamp;
 
 use super::compute::{FollowerId, Job};
 use super::reported::Step;
-use super::wire::Report;
-use crate::host::{Owned, View};
-use crate::limits::WorkAccounts;
 
 /// How much a step reads on a thread of the runtime.
 const INLINE_BYTES_MAX: usize = 256 << 10;

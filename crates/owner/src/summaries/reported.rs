@@ -8,13 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
+use roomkeeper_delivery::summaries::schedule::{Due, Schedule};
+use roomkeeper_delivery::summaries::wire::{Ask, Interest, Request};
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{RoomName, UserId};
 use tokio::time::Instant;
 
 use super::compute::{FollowerId, Job, Memory, Progress};
-use super::schedule::{Due, Schedule};
-use super::wire::{Ask, Interest, Request};
 
 /// Pause after a change of a room was reported.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -7,7 +7,11 @@ use std::time::Duration;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use roomkeeper_cluster::Reads;
+use roomkeeper_delivery::fanout::Hub;
+use roomkeeper_delivery::summaries::wire::{Report, Request};
 use roomkeeper_fair::{Mutex, RwLock};
+use roomkeeper_host::Owned;
+use roomkeeper_limits::WorkAccounts;
 use roomkeeper_room::{Effect, RowsError};
 use roomkeeper_types::ShardId;
 use tokio::sync::{Notify, mpsc};
@@ -19,10 +23,6 @@ use super::compute::FollowerId;
 use super::intake::{Intake, Urgency};
 use super::reading::{ReadStep, Reading};
 use super::reported::{ReportedRooms, Step};
-use super::wire::{Report, Request};
-use crate::fanout::Hub;
-use crate::host::Owned;
-use crate::limits::WorkAccounts;
 
 /// Most reports that wait for one follower.
 const REPORTS_MAX: usize = 1_024;

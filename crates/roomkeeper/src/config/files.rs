@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use roomkeeper_files::{FixedSettings, PlaceSetting};
+use roomkeeper_host::config::{FileSettings, GatewayConfig};
 use roomkeeper_objects::S3Place;
-use roomkeeper_owner::{FileSettings, GatewayConfig};
 
 use super::values::Size;
 use super::{Config, ConfigError};

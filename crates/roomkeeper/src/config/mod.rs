@@ -24,8 +24,9 @@ use std::time::Duration;
 use ipnet::IpNet;
 use roomkeeper_auth::ProviderConfig;
 use roomkeeper_cluster::{Advertise, NodeConfig, Start, Tuning};
+use roomkeeper_host::config::{FileSettings, GatewayConfig};
 use roomkeeper_net::{AddressLimits, Encryption};
-use roomkeeper_owner::{FileSettings, GatewayConfig, SearchConfig};
+use roomkeeper_owner::SearchConfig;
 use roomkeeper_types::ShardCount;
 use serde::{Deserialize, Serialize};
 

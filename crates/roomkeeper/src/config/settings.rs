@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use roomkeeper_auth::ProviderConfig;
 use roomkeeper_cluster::Tuning;
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use toml::Value;
 
 use super::values::{Limit, Size, Time};

@@ -6,7 +6,7 @@ use anyhow::Result;
 use futures::{StreamExt, stream};
 use roomkeeper_client::Client;
 use roomkeeper_client::protocol::Rooms;
-use roomkeeper_owner::customers::{Activity, Tally};
+use roomkeeper_limits::customers::{Activity, Tally};
 use serde_json::{Value, json};
 
 use super::top::TopArgs;

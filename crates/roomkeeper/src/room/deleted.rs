@@ -5,7 +5,7 @@ use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use reqwest::Method;
 use roomkeeper_client::types::{LifeId, RoomName};
-use roomkeeper_owner::trash::{DeletedRoom, DeletedRooms, Trash, Undeleted};
+use roomkeeper_transfer::trash::{DeletedRoom, DeletedRooms, Trash, Undeleted};
 use serde_json::{Value, json};
 
 use super::confirm_by_name;

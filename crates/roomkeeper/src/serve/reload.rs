@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use roomkeeper_cluster::Node;
+use roomkeeper_host::config::GatewayConfig;
 use roomkeeper_monitoring::Log;
 use roomkeeper_monitoring::doctor::Monitor;
-use roomkeeper_owner::{GatewayConfig, Rooms};
+use roomkeeper_owner::Rooms;
 use tokio::signal::unix::Signal;
 
 use super::ServeArgs;

@@ -2,8 +2,8 @@
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::{Registry, Unit};
-use roomkeeper_owner::label;
-use roomkeeper_owner::metrics::{PUBLISH_BOUNDS, Table};
+use roomkeeper_host::label;
+use roomkeeper_host::metrics::{PUBLISH_BOUNDS, Table};
 use roomkeeper_telemetry::Histogram;
 
 label! {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use roomkeeper_owner::host::Owned;
+use roomkeeper_host::Owned;
 use roomkeeper_types::{Offset, Timestamp};
 
 use super::{Attempt, Attempted, Jobs, unencodable, unreadable};

@@ -1,7 +1,7 @@
 //! Encodes the events `room.unread` and `room.cleared`.
 
 use ring::digest::{SHA256, digest};
-use roomkeeper_owner::to_protocol;
+use roomkeeper_delivery::fanout::to_protocol;
 use roomkeeper_protocol::{CurrentMessage, Relations, encode_message_json};
 use roomkeeper_room::read;
 use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp, UserId};

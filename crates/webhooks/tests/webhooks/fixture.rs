@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_cluster::{Clock, JobKind, JobRegistry, Reads};
-use roomkeeper_owner::host::{Completion, Owned, Ownership, SubmitError, View};
+use roomkeeper_host::{Completion, Owned, Ownership, SubmitError, View};
 use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::{
     Applier, Batch, Command, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas,

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_fair::{ACTIVE_FOR, cost, interleave};
-use roomkeeper_owner::host::{Completion, Owned, SubmitError};
+use roomkeeper_host::{Completion, Owned, SubmitError};
 use roomkeeper_room::{Outcome, Publish, Refusal};
 use roomkeeper_types::{AppName, LifeId, MessageId, ReservedName, RoomName, UserId};
 use tokio::sync::mpsc;

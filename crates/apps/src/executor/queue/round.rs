@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use roomkeeper_host::{Completion, Sequence, SubmitError, View};
 use roomkeeper_owner::AppRuntime;
-use roomkeeper_owner::host::{Completion, Sequence, SubmitError, View};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Command, GrantChange, Outcome, Publish, Ran, Refusal, RowsError};
 use roomkeeper_sabotage::{self as sabotage, Bug};

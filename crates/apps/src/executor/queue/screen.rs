@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use roomkeeper_owner::host::View;
+use roomkeeper_host::View;
 use roomkeeper_room::{
     Act, Authority, Item, NewMessage, PayloadKind, Publish, Rights, RowsError, Sender, Target as Stored, read,
 };

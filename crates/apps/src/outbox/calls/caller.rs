@@ -13,9 +13,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_auth::Identity;
-use roomkeeper_owner::host::{Owned, View};
-use roomkeeper_owner::{Failure, publish_of};
+use roomkeeper_host::{Owned, View};
+use roomkeeper_owner::publish_of;
 use roomkeeper_protocol::{ErrorCode, Publish};
+use roomkeeper_relay::Failure;
 use roomkeeper_room::{RowsError, read};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, ReservedName, RoomName, StreamStep, Via};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use roomkeeper_owner::metrics::Label;
+use roomkeeper_host::metrics::Label;
 use roomkeeper_types::MessageId;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;

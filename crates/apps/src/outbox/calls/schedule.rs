@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use roomkeeper_owner::host::{Owned, View};
-use roomkeeper_owner::metrics::Label;
+use roomkeeper_host::metrics::Label;
+use roomkeeper_host::{Owned, View};
 use roomkeeper_room::{Due, RowsError, read};
 use roomkeeper_types::{AppName, LifeId, MessageId, Timestamp};
 use tokio::task::JoinSet;

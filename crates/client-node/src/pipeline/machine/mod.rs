@@ -1,7 +1,7 @@
 //! A pipeline's decisions. Nothing here waits, locks, sends or reads a clock.
 //!
 //! - [`Machine`]: where a join goes, what follows the loss of an owner, and when publishes are taken again.
-//! - [`roomkeeper_owner::order`]: what each outcome of a publish means for the others.
+//! - [`roomkeeper_host::order`]: what each outcome of a publish means for the others.
 //! - `resumption`: how views continue under the next owner.
 
 pub(super) mod resumption;
@@ -10,8 +10,8 @@ mod traces_test;
 
 use std::time::Duration;
 
+use roomkeeper_host::order::WindowStatus;
 use roomkeeper_owner::is_served_by_owner;
-use roomkeeper_owner::order::WindowStatus;
 use roomkeeper_protocol::Join;
 use tokio::time::Instant;
 

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_owner::ViewId;
+use roomkeeper_delivery::views::ViewId;
 use roomkeeper_protocol::{Error, ErrorCode};
 use tokio::time::Instant;
 

@@ -3,8 +3,8 @@
 
 use std::collections::HashMap;
 
-use roomkeeper_owner::errors::Outage;
-use roomkeeper_owner::order::{Completed, Entered, Failed, Order, Ticket};
+use roomkeeper_host::errors::Outage;
+use roomkeeper_host::order::{Completed, Entered, Failed, Order, Ticket};
 use roomkeeper_protocol::{Error, ErrorCode};
 
 use super::*;

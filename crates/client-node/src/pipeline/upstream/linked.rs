@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::{BoxFuture, OptionFuture};
-use roomkeeper_owner::host::Owner;
-use roomkeeper_owner::limits::Pause;
-use roomkeeper_owner::metrics::ServedBy;
-use roomkeeper_owner::subscription::DeliveredFrom;
-use roomkeeper_owner::{Deadline, ViewId, errors};
+use roomkeeper_delivery::subscription::DeliveredFrom;
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_host::{Deadline, Owner, errors};
+use roomkeeper_limits::Pause;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Join, Publish, Reply, RoomRef, Watch};
 use roomkeeper_relay::Done;
 use roomkeeper_types::{LifeId, RoomName};

@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
-use roomkeeper_owner::metrics::ServedBy;
-use roomkeeper_owner::subscription::DeliveredFrom;
-use roomkeeper_owner::{Deadline, RoomHandle, SharedPush, ViewId, Viewer, WatchGuard};
+use roomkeeper_delivery::fanout::SharedPush;
+use roomkeeper_delivery::subscription::DeliveredFrom;
+use roomkeeper_delivery::views::{ViewId, Viewer, WatchGuard};
+use roomkeeper_host::Deadline;
+use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_owner::RoomHandle;
 use roomkeeper_protocol::{Command, Error, Join, Publish, Watch};
 
 use super::{Joining, Notice, Status, Unanswered, Upstream};

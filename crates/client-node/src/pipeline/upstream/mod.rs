@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
-use roomkeeper_owner::host::Tenure;
-use roomkeeper_owner::limits::Pause;
-use roomkeeper_owner::metrics::ServedBy;
-use roomkeeper_owner::subscription::DeliveredFrom;
-use roomkeeper_owner::{Deadline, ViewId};
+use roomkeeper_delivery::subscription::DeliveredFrom;
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_host::{Deadline, Tenure};
+use roomkeeper_limits::Pause;
 use roomkeeper_protocol::{Command, Join, OwnerHint, Publish, Watch};
 use tokio_util::sync::CancellationToken;
 

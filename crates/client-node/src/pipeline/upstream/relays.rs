@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use roomkeeper_auth::Behalf;
+use roomkeeper_delivery::fanout::SharedPush;
+use roomkeeper_delivery::views::ViewId;
+use roomkeeper_host::Owner;
+use roomkeeper_host::metrics::RelayKind;
 use roomkeeper_identity::Hop;
-use roomkeeper_owner::ViewId;
-use roomkeeper_owner::fanout::SharedPush;
-use roomkeeper_owner::host::Owner;
-use roomkeeper_owner::metrics::RelayKind;
 use roomkeeper_protocol::{Command, Hello, OwnerHint, Push, RoomRef, SignalPush, ViewPush};
 use roomkeeper_relay::link::Lane;
 use roomkeeper_relay::{Channel, Done, Listener, Protobuf, Relayed};

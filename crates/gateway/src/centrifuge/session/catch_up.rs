@@ -7,7 +7,7 @@ use futures::FutureExt;
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_centrifuge::backlog;
 use roomkeeper_centrifuge::codes::unrecoverable;
-use roomkeeper_owner::errors;
+use roomkeeper_host::errors;
 use roomkeeper_protocol::{Error, ErrorCode, Item, RoomRef};
 use tokio::time::timeout;
 

@@ -6,7 +6,7 @@ use roomkeeper_centrifuge::wire::{
     self, Empty, Reply, SubRefreshRequest, SubscribeRequest, SubscribeResult, Unsubscribe,
 };
 use roomkeeper_centrifuge::{backlog, channel};
-use roomkeeper_owner::SharedPush;
+use roomkeeper_delivery::fanout::SharedPush;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Push, RoomRef};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;

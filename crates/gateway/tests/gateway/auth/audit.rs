@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use roomkeeper_delivery::fanout::Hub;
 use roomkeeper_gateway::Gateway;
 use roomkeeper_gateway::admin::{Method, Routes};
-use roomkeeper_owner::Hub;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::time::sleep;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roomkeeper_auth::{Algorithm, KeyRing, Subject, Verifier, VerifyingKey};
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use serde_json::{Value, json};
 
 use super::{asking, master, nodes, nodes_asking_within, nodes_with, now, open, rest};

@@ -27,8 +27,8 @@ mod sockets;
 use std::time::Duration;
 
 use roomkeeper_auth::{Algorithm, SigningKey, Verifier, VerifyingKey, Vouching};
+use roomkeeper_host::config::GatewayConfig;
 use roomkeeper_identity::Access;
-use roomkeeper_owner::GatewayConfig;
 use serde_json::{Value, json};
 
 use crate::common::{Client, Cluster, Rest, Served, config};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use http::Method;
 use roomkeeper_auth::{SigningKey, Subject};
-use roomkeeper_owner::GatewayConfig;
+use roomkeeper_host::config::GatewayConfig;
 use roomkeeper_types::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};

@@ -5,7 +5,7 @@ mod writer;
 
 use std::time::Duration;
 
-use roomkeeper_owner::{GatewayConfig, RateLimits};
+use roomkeeper_host::config::{GatewayConfig, RateLimits};
 use roomkeeper_protocol::CommandKind;
 use serde_json::json;
 

@@ -5,11 +5,11 @@ use std::sync::mpsc;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
+use roomkeeper_host::{Deadline, Owner};
 use roomkeeper_objects::FileStore;
-use roomkeeper_owner::host::Owner;
-use roomkeeper_owner::{Attempt, Call, Deadline, Failure, LocalRoom};
+use roomkeeper_owner::{Attempt, Call, LocalRoom};
 use roomkeeper_protocol::Error;
-use roomkeeper_relay::Relayed;
+use roomkeeper_relay::{Failure, Relayed};
 use roomkeeper_types::RoomName;
 use tokio::task::unconstrained;
 use tokio::time::Instant;
@@ -25,7 +25,9 @@ type Pages = BoxStream<'static, Result<Bytes, Error>>;
 async fn begin_export(owner: &Served) -> Pages {
     let name: RoomName = "team".parse().unwrap();
     let call = Call::new(&name, Deadline::of_command(&owner.rooms.config(), Instant::now()));
-    let local = |room: LocalRoom, _: Attempt| async move { room.export(None).await.map(StreamExt::boxed) };
+    let local = |room: LocalRoom, _: Attempt| async move {
+        roomkeeper_transfer::export(&room, None).await.map(StreamExt::boxed)
+    };
     let remote = |_: Owner, _: Attempt| std::future::pending::<Relayed<Pages>>();
     owner.rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error).unwrap()
 }

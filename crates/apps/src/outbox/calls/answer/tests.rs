@@ -1,6 +1,6 @@
 //! Streams of each provider, and the results that they give.
 
-use roomkeeper_owner::metrics::Label;
+use roomkeeper_host::metrics::Label;
 use roomkeeper_types::MessageId;
 use serde_json::{Value, json};
 

@@ -11,8 +11,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roomkeeper_auth::{Revocation, Revocations, Subject};
 use roomkeeper_cluster::{Clock, Observer, ProofKey, SessionSecret};
-use roomkeeper_owner::Hub;
-use roomkeeper_owner::host::{Completion, Identity, OpenStreams, SubmitError};
+use roomkeeper_delivery::fanout::Hub;
+use roomkeeper_host::{Completion, Identity, OpenStreams, SubmitError};
 use roomkeeper_room::row::NameRow;
 use roomkeeper_room::{
     Applier, Batch, Command, Create, Forward, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish,

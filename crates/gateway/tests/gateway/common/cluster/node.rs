@@ -9,8 +9,8 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, SessionSecret, ShardEntry};
-use roomkeeper_owner::Hub;
-use roomkeeper_owner::host::{
+use roomkeeper_delivery::fanout::Hub;
+use roomkeeper_host::{
     ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, OpenStreams, Owner, Ownership,
     Route, SubmitError, Tenure, View,
 };

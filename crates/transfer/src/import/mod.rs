@@ -1,0 +1,327 @@
+//! Imports a room. The node that receives the export parses it, and makes one call for each step. So the input is read once,
+//! and the import follows a room that moves.
+
+mod files;
+mod removals;
+mod step;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{Stream, TryStreamExt};
+use roomkeeper_auth::Identity;
+use roomkeeper_export::{Part, Reader};
+use roomkeeper_host::errors::LOG_TARGET;
+use roomkeeper_host::{Deadline, errors};
+use roomkeeper_owner::audit::Act;
+use roomkeeper_owner::{Attempt, Call, LocalRoom, Rooms, check_app, check_proofs_enabled};
+use roomkeeper_protocol::{self as protocol, Cause, Error, ErrorCode};
+use roomkeeper_relay::Failure;
+use roomkeeper_room::RoomOptions;
+use roomkeeper_room::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
+use roomkeeper_types::{LifeId, RoomName};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use files::FileCopier;
+use removals::{Numbered, Removals, overtaken};
+
+pub use removals::GrantSource;
+pub(crate) use removals::erasures;
+pub use step::{StepOutcome, answer_import, import_step};
+
+/// A step ends before it exceeds these, so that it does not hold up the shard's other rooms.
+const STEP_BYTES: usize = 256 << 10;
+const STEP_RECORDS: usize = 1_000;
+/// The longest time without a step while input arrives, as during a large file of a redacted message.
+const KEEP_ALIVE: Duration = Duration::from_millis(IMPORT_IDLE_MS / 5);
+
+/// An import that the caller has authorised.
+pub struct Import {
+    /// The node.
+    pub rooms: Arc<Rooms>,
+    /// The name that the room gets.
+    pub room: RoomName,
+    /// Whether it replaces a room of that name.
+    pub replace: bool,
+    /// `None`: the saved grants for a copy under a new name or a file from another system, and otherwise the current ones.
+    pub grants: Option<GrantSource>,
+    /// Whether the room returns from the trash. Then it keeps its retention, because no other copy has what a new one would trim.
+    pub is_undelete: bool,
+    /// Who asks, for the audit log.
+    pub identity: Identity,
+    /// From which address.
+    pub from: Option<IpAddr>,
+}
+
+/// A room that was imported.
+#[derive(Debug, Serialize)]
+pub struct Imported {
+    pub(crate) room: RoomName,
+    pub(crate) life: LifeId,
+    pub(crate) messages: u64,
+    /// The options that the cluster has given it in place of the export's.
+    changed_options: protocol::RoomOptions,
+    kept_removals: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unsorted_line: Option<usize>,
+}
+
+/// Records that wait for the next step.
+#[derive(Default)]
+struct Batch {
+    records: Vec<Numbered>,
+    bytes: usize,
+}
+
+impl Batch {
+    /// Adds a record. Returns the earlier ones if it does not fit into their step.
+    fn push(&mut self, (line, record): Numbered) -> Option<Vec<Numbered>> {
+        let is_full = self.records.len() == STEP_RECORDS || self.bytes + record.size() > STEP_BYTES;
+        let full = is_full.then(|| std::mem::take(self).records);
+        self.bytes += record.size();
+        self.records.push((line, record));
+        full
+    }
+}
+
+/// A staged room.
+struct Staged {
+    life: LifeId,
+    /// How many records it has.
+    records: u64,
+    /// When it got the last of them.
+    touched: Instant,
+}
+
+impl Import {
+    /// Imports the export in `input`, and records that in the audit log. Run it to its end: otherwise there may be no record.
+    ///
+    /// # Errors
+    /// `already_exists`; `bad_request`, which names the line; `not_found`: the room's app is not deployed; `gone`: an erasure deleted
+    /// the room; `conflict`: a removal overtook the import; `unavailable`, …
+    pub async fn run(
+        &self,
+        input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
+    ) -> Result<Imported, Error> {
+        let _running = self.rooms.limiter().import()?;
+        let mut reader = Reader::default();
+        let Part::Header(header) = next_part(&mut reader, input).await? else {
+            return Err(Error::new(ErrorCode::Internal, "the export has no header"));
+        };
+        let exported = header.options;
+        let header = self.adapt(header).await?;
+        let changed_options = changes(exported, header.options);
+        let removals = Removals::open(self, &reader, &header).await?;
+        let header = Header { creator: removals.creator(), ..header };
+        let life = self.step(Step::Begin { header, replace: self.replace }, &[]).await?;
+        let imported = self.complete((life, changed_options), removals, &mut reader, input).await;
+        if imported.is_err()
+            && let Err(error) = self.step(Step::Abort(life), &[]).await
+        {
+            tracing::debug!(target: LOG_TARGET, room = %self.room, %error, "a failed import is discarded already, or will be swept");
+        }
+        imported
+    }
+
+    /// Checks that this cluster can serve the room, and gives it the options of a new room that asks for those of the export.
+    async fn adapt(&self, mut header: Header) -> Result<Header, Error> {
+        if header.options.proofs {
+            check_proofs_enabled(&self.rooms).await?;
+        }
+        if let Some((app, version)) = &mut header.app {
+            check_app(&self.rooms, &self.room, app)?;
+            // Another cluster counts versions separately, and a room waits for a version that is not deployed yet.
+            let deployed = self.rooms.host().apps().borrow().get(app).map(|release| release.version);
+            *version = deployed.ok_or_else(|| errors::no_app(app))?.min(*version);
+        }
+        let app = header.app.as_ref().map(|(app, _)| app);
+        let options = self.rooms.options_of_new(&self.room, &asking_for(header.options), app).await?;
+        header.options = match self.is_undelete {
+            true => RoomOptions { access: options.access, ..header.options },
+            false => RoomOptions { max_members: header.options.max_members, ..options },
+        };
+        Ok(header)
+    }
+
+    async fn complete(
+        &self,
+        (life, changed_options): (LifeId, protocol::RoomOptions),
+        mut removals: Removals<'_>,
+        reader: &mut Reader,
+        input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
+    ) -> Result<Imported, Error> {
+        let staged = &mut Staged { life, records: 0, touched: Instant::now() };
+        let files = &mut FileCopier::new(&self.rooms, life.shard);
+        let mut batch = Batch::default();
+
+        batch.push((reader.line(), Record::Lineage(reader.lineage().to_vec())));
+        let messages = loop {
+            match next_part(reader, input).await? {
+                Part::Record(record) => {
+                    if let Some(full) = batch.push((reader.line(), record)) {
+                        self.copy(staged, files, removals.filter(full).await?).await?;
+                        if staged.touched.elapsed() >= KEEP_ALIVE {
+                            // Repeating this record changes nothing.
+                            let lineage = Record::Lineage(reader.lineage().to_vec());
+                            self.add(staged, vec![(reader.line(), lineage)]).await?;
+                        }
+                    }
+                }
+                Part::End { messages } => break messages,
+                Part::Header(_) => return Err(Error::new(ErrorCode::Internal, "the export has two headers")),
+            }
+        };
+        self.copy(staged, files, removals.filter(batch.records).await?).await?;
+        self.add_all(staged, removals.announcements()).await?;
+        let mut catch_up = removals.catch_up().await?;
+        self.add_all(staged, removals.grants(&mut catch_up).await?.into_iter()).await?;
+        self.add_all(staged, removals.settings(&mut catch_up).await?.into_iter()).await?;
+        removals.check_erasures()?;
+        let last = Step::CatchUp { life, replace: self.replace, removals: catch_up };
+        // The sender decides how long its upload takes.
+        if self.rooms.access().is_revoked(&self.identity) {
+            return Err(Error::caused_by(Cause::TokenRevoked, "the token was revoked during the import"));
+        }
+        let finished = self.step(last, &[]).await;
+        match &finished {
+            Ok(_) => self.record(200, messages),
+            Err(error) if error.code.is_unknown() => self.record(503, messages),
+            Err(_) => {}
+        }
+        finished.map(|life| Imported {
+            room: self.room.clone(),
+            life,
+            messages,
+            changed_options,
+            kept_removals: true,
+            unsorted_line: reader.unsorted_line(),
+        })
+    }
+
+    /// Stages a batch of the export's records: in one step, and one more for each object that it completes.
+    async fn copy(
+        &self,
+        staged: &mut Staged,
+        files: &mut FileCopier<'_>,
+        records: Vec<Numbered>,
+    ) -> Result<(), Error> {
+        let mut ready = Vec::new();
+        for (line, record) in records {
+            ready.extend(files.convert((line, record))?);
+            ready.extend(std::iter::from_fn(|| files.take_embedded()).map(|piece| (line, piece)));
+            while files.has_object() {
+                self.add(staged, std::mem::take(&mut ready)).await?;
+                ready.push((line, files.store_object().await?));
+            }
+        }
+        self.add(staged, ready).await
+    }
+
+    /// Stages records in as many steps as they need.
+    async fn add_all(
+        &self,
+        staged: &mut Staged,
+        records: impl Iterator<Item = Numbered>,
+    ) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        for record in records {
+            if let Some(full) = batch.push(record) {
+                self.add(staged, full).await?;
+            }
+        }
+        self.add(staged, batch.records).await
+    }
+
+    /// Stages records in one step.
+    async fn add(&self, staged: &mut Staged, records: Vec<Numbered>) -> Result<(), Error> {
+        let (lines, records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+        if !records.is_empty() {
+            self.step(Step::Add { life: staged.life, before: staged.records, records }, &lines).await?;
+            staged.touched = Instant::now();
+        }
+        staged.records += lines.len() as u64;
+        Ok(())
+    }
+
+    /// Has the room's owner carry out a step. `lines` has the line number of each of its records.
+    async fn step(&self, step: Step, lines: &[usize]) -> Result<LifeId, Error> {
+        let (is_last, may_be_done) =
+            (matches!(step, Step::Finish { .. } | Step::CatchUp { .. }), &AtomicBool::new(false));
+        let note = |attempt: Attempt| may_be_done.fetch_or(attempt.may_be_done, Ordering::Relaxed);
+        let (rooms, step) = (&self.rooms, &step.encode());
+        let deadline = Deadline::of_command(&rooms.config(), Instant::now());
+        let call = Call { is_repeatable: true, ..Call::new(&self.room, deadline) };
+        let local = |room: LocalRoom, attempt| async move {
+            note(attempt);
+            import_step(&room, step.clone()).await.map(Ok)
+        };
+        let remote = |owner, attempt| async move {
+            note(attempt);
+            rooms
+                .peers()
+                .import_step(&owner, (&self.room, &self.identity), step.clone(), deadline.reply)
+                .await
+        };
+        let outcome =
+            rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error).flatten();
+        // An earlier attempt may have finished the import, and the room may have been deleted since.
+        let is_unknown = is_last && may_be_done.load(Ordering::Relaxed);
+        match outcome.map_err(|error| if is_unknown { errors::no_owner() } else { error })? {
+            StepOutcome::Staged(life) => Ok(life),
+            StepOutcome::Discarded { .. } if is_last => Err(overtaken()),
+            StepOutcome::Discarded { index, reason } => {
+                Err(Error::bad_request(format!("line {}: {reason}", lines.get(index).unwrap_or(&0))))
+            }
+        }
+    }
+
+    fn record(&self, status: u16, messages: u64) {
+        let act = Act::on_room("POST", &self.room, &self.identity, self.from);
+        let request = format!("{}/import{}", act.request, if self.replace { "?replace=true" } else { "" });
+        self.rooms
+            .audit()
+            .record(Act { request, status, note: Some(format!("messages: {messages}")), ..act }, true);
+    }
+}
+
+fn asking_for(options: RoomOptions) -> protocol::RoomOptions {
+    let RoomOptions { access, retain_ms, retain_messages, retain_bytes, presence, max_members, proofs } =
+        options;
+    protocol::RoomOptions {
+        access: Some(access),
+        retain_ms,
+        retain_messages,
+        retain_bytes,
+        presence: Some(presence),
+        max_members,
+        proofs: Some(proofs),
+    }
+}
+
+/// The access and the limits of retention that `new` has in place of those of `old`.
+fn changes(old: RoomOptions, new: RoomOptions) -> protocol::RoomOptions {
+    let changed = |old: Option<u64>, new: Option<u64>| new.filter(|_| new != old);
+    protocol::RoomOptions {
+        access: (new.access != old.access).then_some(new.access),
+        retain_ms: changed(old.retain_ms, new.retain_ms),
+        retain_messages: changed(old.retain_messages, new.retain_messages),
+        retain_bytes: changed(old.retain_bytes, new.retain_bytes),
+        ..protocol::RoomOptions::default()
+    }
+}
+
+async fn next_part(
+    reader: &mut Reader,
+    input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
+) -> Result<Part, Error> {
+    loop {
+        match reader.read().map_err(|error| Error::bad_request(error.to_string()))? {
+            Some(part) => return Ok(part),
+            None => reader.feed(input.try_next().await?.as_deref()),
+        }
+    }
+}
