@@ -19,7 +19,7 @@ impl Cluster {
     /// # Errors
     /// The node does not answer.
     pub async fn map(&self, k: usize) -> Result<ClusterMap> {
-        Ok(self.client.cluster_map_of(&self.url(k)).await?)
+        Ok(self.client.report_of(&self.url(k), None).await?.map)
     }
 
     /// The running node that owns a room, whether the room exists or not, as the first running node knows it.

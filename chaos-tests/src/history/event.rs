@@ -632,20 +632,20 @@ fn is_by_client(via: &Via) -> bool {
     *via == Via::Client
 }
 
-impl From<&roomkeeper_client::protocol::Item> for Content {
-    fn from(item: &roomkeeper_client::protocol::Item) -> Self {
+impl From<&roomkeeper_client::LogItem> for Content {
+    fn from(item: &roomkeeper_client::LogItem) -> Self {
         Self { id: item.id, hash: hash(item.data.bytes()) }
     }
 }
 
-impl From<&roomkeeper_client::protocol::NewMessage> for Content {
-    fn from(message: &roomkeeper_client::protocol::NewMessage) -> Self {
+impl From<&roomkeeper_client::Draft> for Content {
+    fn from(message: &roomkeeper_client::Draft) -> Self {
         Self { id: message.id, hash: hash(message.data.bytes()) }
     }
 }
 
-impl From<&roomkeeper_client::protocol::Item> for Seen {
-    fn from(item: &roomkeeper_client::protocol::Item) -> Self {
+impl From<&roomkeeper_client::LogItem> for Seen {
+    fn from(item: &roomkeeper_client::LogItem) -> Self {
         let (hash, via) = (hash(item.data.bytes()), item.via);
         Self { offset: item.offset, epoch: item.epoch, id: item.id, hash, via }
     }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use rand::RngExt;
 use reqwest::redirect::Policy;
-use roomkeeper_client::protocol::RoomOptions;
+use roomkeeper_client::NewRoom;
 use roomkeeper_types::{RoomName, ShardCount, ShardId};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -143,7 +143,7 @@ impl HungReads {
         }
         let making = rooms.clone().into_iter().map(|room| {
             let client = field.cluster.client().clone();
-            async move { client.create_room(&room, RoomOptions::default(), None).await }
+            async move { client.room(room).create_with(NewRoom::default()).await }
         });
         futures::stream::iter(making).buffer_unordered(16).try_for_each(|_| ready(Ok(()))).await?;
         Ok(rooms)

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use rand::RngExt;
-use roomkeeper_client::protocol::{Data, NewMessage};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::Data;
 use roomkeeper_types::{MessageId, RoomName};
 use tokio::time::{Instant, sleep};
 
@@ -54,7 +55,7 @@ async fn fill(field: &mut Field, room: &RoomName) -> Result<()> {
         let message = |_| {
             let id = MessageId(field.rng.random());
             let text = format!("\"{}\"", id.to_string().repeat(28));
-            NewMessage { id, data: Data::Json(text.into()), sent: None }
+            Draft::message(Data::Json(text.into())).with_id(id)
         };
         let messages = (0..BATCH_MESSAGES).map(message).collect();
         handle.publish(messages).await.with_context(|| format!("cannot fill {room}"))?;

@@ -8,7 +8,8 @@ use futures::StreamExt;
 use futures::future::join_all;
 use roomkeeper_bench::follow::{Follower, Reader};
 use roomkeeper_bench::times::Times;
-use roomkeeper_client::protocol::{Data, From, Item};
+use roomkeeper_client::LogItem;
+use roomkeeper_client::protocol::{Data, From};
 use roomkeeper_client::{Client, ClientConfig, message};
 use roomkeeper_types::{Offset, RoomName};
 use tokio::sync::watch;
@@ -38,7 +39,7 @@ struct Session {
 }
 
 impl Reader for Session {
-    fn take(&mut self, items: &[Item]) {
+    fn take(&mut self, items: &[LogItem]) {
         for item in items {
             self.repeated += u64::from(item.offset < self.next);
             self.missed += item.offset.0.saturating_sub(self.next.0);

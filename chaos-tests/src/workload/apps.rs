@@ -8,7 +8,8 @@ use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand::rngs::StdRng;
-use roomkeeper_client::protocol::{Data, NewMessage, PublishOk};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::{Data, PublishOk};
 use roomkeeper_client::{Client, Error, Room, message};
 use roomkeeper_types::RoomName;
 use serde_json::{Value, json};
@@ -78,12 +79,12 @@ pub(super) fn are_needed(rooms: &[RoomName]) -> bool {
 }
 
 /// What the history says of messages that are published: their contents as others may see them, and the events that they are.
-pub(super) fn noted(room: &RoomName, messages: &[NewMessage]) -> (Vec<Content>, Vec<Value>) {
+pub(super) fn noted(room: &RoomName, messages: &[Draft]) -> (Vec<Content>, Vec<Value>) {
     let contents = messages.iter().map(Content::from);
     if !is_clock(room) && !is_purse(room) {
         return (contents.collect(), Vec::new());
     }
-    let event = |message: &NewMessage| serde_json::from_slice(message.data.bytes()).unwrap_or_default();
+    let event = |message: &Draft| serde_json::from_slice(message.data.bytes()).unwrap_or_default();
     let events = messages.iter().map(event).collect();
     let shown =
         |content: Content| if is_purse(room) { Content { hash: hash(&[]), ..content } } else { content };

@@ -6,7 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use rand::RngExt;
 use rand::rngs::StdRng;
-use roomkeeper_client::protocol::{Data, NewMessage};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::Data;
 use roomkeeper_client::{Client, ClientConfig, Error, Room, Route};
 use roomkeeper_types::{MessageId, Offset, RoomName};
 use tokio::sync::watch;
@@ -179,10 +180,10 @@ impl Bidder {
     /// next, where it was another one.
     async fn bid(&mut self, number: u64, expect: Offset) -> Option<Offset> {
         let count = self.rng.random_range(1..=4);
-        let messages: Vec<NewMessage> = (0..count)
+        let messages: Vec<Draft> = (0..count)
             .map(|part| {
                 let text = format!(r#"{{"bidder":{},"number":{number},"part":{part}}}"#, self.number);
-                NewMessage { id: MessageId(self.rng.random()), data: Data::Json(text.into()), sent: None }
+                Draft::message(Data::Json(text.into())).with_id(MessageId(self.rng.random()))
             })
             .collect();
         for attempt in 1..=TRIES {
@@ -201,7 +202,7 @@ impl Bidder {
         None
     }
 
-    fn invoke(&self, attempt: u32, expect: Offset, messages: &[NewMessage]) -> Id {
+    fn invoke(&self, attempt: u32, expect: Offset, messages: &[Draft]) -> Id {
         let (op, writer, room) = (self.recorder.new_id(), self.number, self.room.name().clone());
         let (expect, messages) = (Some(expect), messages.iter().map(Content::from).collect());
         let (through, events) = (None, Vec::new());

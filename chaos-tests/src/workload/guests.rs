@@ -270,7 +270,7 @@ async fn picture(
 ) {
     loop {
         // No answer is none yet: a new owner has to wait for who comes back.
-        let members = client.presence(room).await.ok();
+        let members = client.room(room.clone()).presence().await.ok();
         let members = members.map(|members| members.iter().map(name).collect::<Vec<_>>());
         let is_right = members.as_deref().is_some_and(&wanted);
         if is_right || Instant::now() >= end {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
-use roomkeeper_client::protocol::{Data, NewMessage};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::Data;
 use roomkeeper_client::{Error, Room};
 use roomkeeper_types::{MessageId, Offset};
 use tokio::sync::watch;
@@ -43,7 +44,7 @@ pub(super) struct Holder {
 /// A hold that was taken, or may have been.
 struct Held {
     hold: Id,
-    messages: Vec<NewMessage>,
+    messages: Vec<Draft>,
 }
 
 /// What is left at the end.
@@ -139,10 +140,10 @@ impl Holder {
     async fn hold(&mut self, time: Duration) -> (Held, bool) {
         let hold = self.recorder.new_id();
         let count = self.rng.random_range(1..=3);
-        let messages: Vec<NewMessage> = (0..count)
+        let messages: Vec<Draft> = (0..count)
             .map(|part| {
                 let text = format!(r#"{{"hold":{},"part":{part}}}"#, hold.0);
-                NewMessage { id: MessageId(self.rng.random()), data: Data::Json(text.into()), sent: None }
+                Draft::message(Data::Json(text.into())).with_id(MessageId(self.rng.random()))
             })
             .collect();
         for _ in 0..TRIES {

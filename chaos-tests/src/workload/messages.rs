@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
-use roomkeeper_client::protocol::{Data, From, NewMessage};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::{Data, From};
 use roomkeeper_client::{Client, Error, Room};
 use roomkeeper_types::{MessageId, Offset, RoomName};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -97,13 +98,13 @@ impl Writer {
     }
 
     /// One message, or now and then a bulk. Text says who wrote it and which publish it was.
-    fn messages(&mut self, number: u64) -> Vec<NewMessage> {
+    fn messages(&mut self, number: u64) -> Vec<Draft> {
         let is_bulk = self.bulk_every > 0 && number % self.bulk_every == self.bulk_every - 1;
         let count = if is_bulk { self.rng.random_range(self.bulk.clone()) } else { 1 };
         (0..count).map(|part| self.message(number, part)).collect()
     }
 
-    fn message(&mut self, number: u64, part: usize) -> NewMessage {
+    fn message(&mut self, number: u64, part: usize) -> Draft {
         let text = match self.speech.event(&self.running, &mut self.rng) {
             Some(event) => event.to_string(),
             None => {
@@ -112,7 +113,7 @@ impl Writer {
                 format!(r#"{{"writer":{writer},"number":{number},"part":{part},"filling":"{filling}"}}"#)
             }
         };
-        NewMessage { id: MessageId(self.rng.random()), data: Data::Json(text.into()), sent: None }
+        Draft::message(Data::Json(text.into())).with_id(MessageId(self.rng.random()))
     }
 }
 
@@ -121,7 +122,7 @@ pub(super) fn invoke(
     recorder: &Recorder,
     room: &Room,
     (writer, attempt, through): (u32, u32, Option<usize>),
-    messages: &[NewMessage],
+    messages: &[Draft],
 ) -> Id {
     let op = recorder.new_id();
     let (room, (messages, events)) = (room.name().clone(), noted(room.name(), messages));
@@ -142,7 +143,7 @@ const LATE_EVERY: u32 = 3;
 /// A publish to try again.
 pub(super) struct Retry {
     pub(super) writer: u32,
-    pub(super) messages: Vec<NewMessage>,
+    pub(super) messages: Vec<Draft>,
     /// Whether it was acked or refused.
     pub(super) is_known: bool,
 }

@@ -9,7 +9,8 @@ use chaos_tests::probe::{Socket, socket_url, text_at};
 use chaos_tests::scratch::Scratch;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use roomkeeper_client::protocol::{Data, From, NewMessage};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::{Data, From};
 use roomkeeper_client::{Client, SubscribeOptions, message};
 use roomkeeper_types::{MessageId, Offset, RoomName};
 use serde_json::{Value, json};
@@ -29,7 +30,7 @@ fn name(text: &str) -> RoomName {
     text.parse().unwrap()
 }
 
-fn event(value: &Value) -> NewMessage {
+fn event(value: &Value) -> Draft {
     message(Data::json(value.to_string()).unwrap())
 }
 
@@ -76,7 +77,7 @@ async fn payments(client: &Client) -> (usize, usize) {
     (all - 2 * received, received)
 }
 
-async fn history(client: &Client, room: &str) -> Vec<roomkeeper_client::protocol::Item> {
+async fn history(client: &Client, room: &str) -> Vec<roomkeeper_client::LogItem> {
     let (room, mut items) = (client.room(name(room)), Vec::new());
     loop {
         let page = room.history(From::Offset(Offset(items.len() as u64 + 1)), 1_000).await.unwrap();
@@ -103,9 +104,9 @@ async fn backup_under_load_is_restored_onto_one_node_and_onto_five() {
     run(&cluster, &["app", "deploy", "src/workload/purse.ts"]).await;
     run(&cluster, &["room", "create", "still", "--placement", "least-loaded"]).await;
     client.publish(&name("still"), (0..100).map(|n| event(&json!(n))).collect()).await.unwrap();
-    client.commit(&name("still"), "billing".parse().unwrap(), Offset(60)).await.unwrap();
+    client.room(name("still")).commit("billing".parse().unwrap(), Offset(60)).await.unwrap();
     let held = event(&json!("held"));
-    client.hold(&name("waiting"), vec![held.clone()], Duration::from_secs(600)).await.unwrap();
+    client.room(name("waiting")).hold(vec![held.clone()], Duration::from_secs(600)).await.unwrap();
 
     let acked = Mutex::new(Vec::<MessageId>::new());
     let chat = async {
@@ -146,7 +147,7 @@ async fn backup_under_load_is_restored_onto_one_node_and_onto_five() {
         until("all copies", async || hashes(&cluster, "still").await == vec![hash.clone(); copies]).await;
         let consumer = SubscribeOptions::consumer("billing".parse().unwrap());
         assert_eq!(client.room(name("still")).subscribe(consumer).await.unwrap().joined().from, Offset(61));
-        assert_eq!(client.confirm(&name("waiting"), vec![held.id]).await.unwrap().offsets, [Offset(1)]);
+        assert_eq!(client.room(name("waiting")).confirm(vec![held.id]).await.unwrap().offsets, [Offset(1)]);
         until(
             "each payment to arrive once",
             async || matches!(payments(client).await, (made, received) if made == received),
@@ -270,7 +271,7 @@ async fn one_room_is_restored_into_its_running_cluster_and_its_export_is_importe
     let (client, chat) = (cluster.client(), name("chat"));
     run(&cluster, &["room", "create", "chat", "--placement", "least-loaded"]).await;
     client.publish(&chat, (0..100).map(|n| event(&json!(n))).collect()).await.unwrap();
-    client.commit(&chat, "billing".parse().unwrap(), Offset(60)).await.unwrap();
+    client.room(chat.clone()).commit("billing".parse().unwrap(), Offset(60)).await.unwrap();
     let (backed_up, life) = (history(client, "chat").await, client.room_info(&chat).await.unwrap().life);
     run(&cluster, &["backup", "create", &place]).await;
     client.publish(&chat, vec![event(&json!("later"))]).await.unwrap();
@@ -282,13 +283,13 @@ async fn one_room_is_restored_into_its_running_cluster_and_its_export_is_importe
     assert_ne!(client.room_info(&chat).await.unwrap().life, life);
     run(&cluster, &["room", "export", "chat", &file]).await;
     run(&cluster, &["room", "import", "copy", &file]).await;
-    let ids = |items: &[roomkeeper_client::protocol::Item]| {
+    let ids = |items: &[roomkeeper_client::LogItem]| {
         items.iter().map(|item| (item.id, item.time)).collect::<Vec<_>>()
     };
     for room in ["chat", "copy"] {
         assert_eq!(ids(&history(client, room).await), ids(&backed_up));
         assert_eq!(
-            client.commit(&name(room), "billing".parse().unwrap(), Offset(0)).await.unwrap(),
+            client.room(name(room)).commit("billing".parse().unwrap(), Offset(0)).await.unwrap(),
             Offset(60)
         );
         until(

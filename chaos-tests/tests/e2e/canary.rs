@@ -12,7 +12,7 @@ use futures::{SinkExt, StreamExt};
 use reqwest::Method;
 use reqwest::redirect::Policy;
 use roomkeeper_auth::SigningKey;
-use roomkeeper_client::protocol::{Codec, Command, Hello, Request};
+use roomkeeper_protocol::{Codec, Command, Hello, Request};
 use serde_json::json;
 use tokio::time::timeout;
 use tokio_tungstenite::connect_async;

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use chaos_tests::cluster::{Cluster, Setup};
-use roomkeeper_client::protocol::RoomOptions;
+use roomkeeper_client::NewRoom;
 use roomkeeper_types::MessageId;
 use tokio::time::sleep;
 
@@ -36,7 +36,7 @@ async fn serves(cluster: &mut Cluster, what: &str) {
     cluster.wait_ready().await.unwrap_or_else(|error| panic!("{what}: {error:#}"));
     for room in 0..32 {
         let name = format!("{}-{room}", MessageId::generate()).parse().unwrap();
-        let created = cluster.client().create_room(&name, RoomOptions::default(), None).await;
+        let created = cluster.client().room(name).create_with(NewRoom::default()).await;
         created.unwrap_or_else(|error| panic!("{what}: {error}"));
     }
 }

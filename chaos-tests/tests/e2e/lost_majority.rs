@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use chaos_tests::cluster::{Cluster, SHARDS, Setup};
 use chaos_tests::net::{Link, Links};
-use roomkeeper_client::protocol::RoomOptions;
+use roomkeeper_client::NewRoom;
 use roomkeeper_types::Epoch;
 use tokio::time::sleep;
 
@@ -141,5 +141,5 @@ async fn shards_are_not_recovered_while_their_voters_are_cut_off_from_meta_s_lea
     let epochs = cluster.epochs().await.unwrap();
     assert!(epochs.values().all(|epoch| *epoch < Epoch(1_000_000)), "shards were recovered: {epochs:?}");
     cut.heal().unwrap();
-    cluster.client().create_room(&"after".parse().unwrap(), RoomOptions::default(), None).await.unwrap();
+    cluster.client().room("after".parse().unwrap()).create_with(NewRoom::default()).await.unwrap();
 }

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use chaos_tests::cluster::Cluster;
 use chaos_tests::process::{Launch, Process, log_tail};
 use chaos_tests::scratch::Scratch;
-use roomkeeper_client::protocol::{Data, From, Item, NewMessage};
+use roomkeeper_client::protocol::{Data, From};
 use roomkeeper_client::{Client, message};
+use roomkeeper_client::{Draft, LogItem};
 use roomkeeper_types::RoomName;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -66,7 +67,7 @@ async fn wait_for_messages(client: &Client, room: &RoomName, count: u64) {
     }
 }
 
-async fn items(client: &Client, room: &RoomName) -> Vec<Item> {
+async fn items(client: &Client, room: &RoomName) -> Vec<LogItem> {
     client.room(room.clone()).history(From::Beginning, 1_000).await.unwrap().items
 }
 
@@ -142,7 +143,7 @@ async fn line_with_other_data_is_found(cluster: &Cluster) {
     for (number, item) in items.into_iter().take(10).enumerate() {
         let data = if number == 7 { Data::json_string("tampered with") } else { item.data };
         let publisher = client.as_user(item.from).room(room.clone());
-        publisher.publish(vec![NewMessage { id: item.id, data, sent: None }]).await.unwrap();
+        publisher.publish(vec![Draft::message(data).with_id(item.id)]).await.unwrap();
     }
     let (code, said) = Replay::start(cluster, "killed", &[SHORT_PATIENCE]).end().await;
     assert_eq!(code, Some(NOT_PLAYED), "{said}");

@@ -41,7 +41,7 @@ impl Channel {
     pub(crate) async fn post(&mut self, text: &str) -> Result<()> {
         let id = MessageId::generate();
         self.ids.insert(text.to_owned(), id);
-        self.manager.room(self.name.clone()).submit(vec![(id, Draft::message(data(text)?))]).await?;
+        self.manager.room(self.name.clone()).publish(vec![Draft::message(data(text)?).with_id(id)]).await?;
         Ok(())
     }
 

@@ -343,7 +343,9 @@ impl Player {
             }
             Word::Restore => {
                 for (room, export) in self.backup.clone() {
-                    self.other.import_room(&room, stream::iter(export.into_iter().map(Ok)), true).await?;
+                    self.other
+                        .import_room(&room, stream::iter(export.into_iter().map(Ok)), true, None)
+                        .await?;
                 }
             }
             Word::Grant => self.channel.grant().await?,
@@ -525,7 +527,7 @@ async fn timeline_shows_the_newest_page_what_is_missing_and_what_is_unread() {
     cluster.wait_owners_settled().await.unwrap();
     let room: RoomName = format!("timeline-{}", MessageId::generate()).parse().unwrap();
     let options = RoomOptions { retain_messages: Some(100), ..RoomOptions::default() };
-    cluster.client().create_room(&room, options, None).await.unwrap();
+    cluster.client().room(room.clone()).create_with(options.into()).await.unwrap();
     let (bob, _bobs) = client_of(cluster, "bob").await;
     for n in 0..120 {
         bob.send(&room, data(&json!(n)).unwrap()).unwrap();

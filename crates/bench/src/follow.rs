@@ -3,16 +3,15 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use roomkeeper_client::protocol::Item;
 use roomkeeper_client::types::Offset;
-use roomkeeper_client::{Error, Event, Subscription};
+use roomkeeper_client::{Error, Event, LogItem, Subscription};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 /// Consumes the messages of a subscription.
 pub trait Reader: Send + 'static {
     /// Takes the next messages.
-    fn take(&mut self, items: &[Item]);
+    fn take(&mut self, items: &[LogItem]);
 
     /// Its connection was lost, and the subscription goes on over another one.
     fn resumed(&mut self) {}

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use roomkeeper_client::protocol::{Data, NewMessage};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::Data;
 use roomkeeper_client::{Error, PublishTicket, Room, message};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -30,14 +31,12 @@ impl Payload {
     }
 
     /// The next message: a JSON string that has its size with its quotes.
-    #[must_use]
-    pub fn message(&self) -> NewMessage {
+    pub fn message(&self) -> Draft {
         self.made_at(Instant::now())
     }
 
     /// A message that counts as made at that time.
-    #[must_use]
-    pub fn made_at(&self, at: Instant) -> NewMessage {
+    pub fn made_at(&self, at: Instant) -> Draft {
         let micros = at.saturating_duration_since(self.start).as_micros();
         let width = self.size - 2 - STAMP;
         message(Data::Json(format!("\"{micros:0STAMP$}{:x<width$}\"", "").into()))
@@ -126,7 +125,7 @@ impl FullSpeed {
     pub async fn publish_to_all(
         &self,
         rooms: impl IntoIterator<Item = Room>,
-        message: impl Fn(usize) -> NewMessage + Clone + Send + Sync + 'static,
+        message: impl Fn(usize) -> Draft + Clone + Send + Sync + 'static,
     ) -> anyhow::Result<Acked> {
         let spawn = |(index, room)| {
             let (speed, message) = (self.clone(), message.clone());
@@ -149,7 +148,7 @@ impl FullSpeed {
         self.publish_each(room, || self.payload.message()).await
     }
 
-    async fn publish_each(&self, room: &Room, message: impl Fn() -> NewMessage) -> Result<Acked, Error> {
+    async fn publish_each(&self, room: &Room, message: impl Fn() -> Draft) -> Result<Acked, Error> {
         let mut pending: VecDeque<(Instant, PublishTicket)> = VecDeque::with_capacity(self.window);
         let mut acked = Acked::default();
         loop {
@@ -182,12 +181,7 @@ impl FullSpeed {
 ///
 /// # Errors
 /// As [`FullSpeed::publish`].
-pub async fn fill(
-    room: &Room,
-    count: u64,
-    batch: u64,
-    message: impl Fn() -> NewMessage,
-) -> Result<(), Error> {
+pub async fn fill(room: &Room, count: u64, batch: u64, message: impl Fn() -> Draft) -> Result<(), Error> {
     let (mut left, mut tickets) = (count, Vec::new());
     while left > 0 {
         let now = left.min(batch.max(1));

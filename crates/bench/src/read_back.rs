@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use roomkeeper_client::protocol::{From, Item};
+use roomkeeper_client::protocol::From;
 use roomkeeper_client::types::{NodeId, Offset, RoomName};
-use roomkeeper_client::{Client, Error, LocalCopy, Room};
+use roomkeeper_client::{Client, Error, LocalCopy, LogItem, Room};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
@@ -18,7 +18,7 @@ const RETRY: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// The room cannot be read.
-pub async fn read_log(room: &Room, mut take: impl FnMut(&[Item])) -> Result<Offset, Error> {
+pub async fn read_log(room: &Room, mut take: impl FnMut(&[LogItem])) -> Result<Offset, Error> {
     let mut from = From::Beginning;
     loop {
         let page = room.history(from, PAGE).await?;

@@ -193,9 +193,11 @@ impl ConnectArgs {
         // Behind a load balancer the advertised URLs may lead nowhere, or to another cluster.
         let client = Client::new(config.clone())?;
         let answers =
-            futures::future::join_all(map.nodes.iter().map(|node| client.cluster_map_of(&node.url))).await;
+            futures::future::join_all(map.nodes.iter().map(|node| client.report_of(&node.url, None))).await;
         for (node, answer) in map.nodes.iter().zip(answers) {
-            if answer.is_ok_and(|answer| answer.cluster == map.cluster) && !config.urls.contains(&node.url) {
+            if answer.is_ok_and(|answer| answer.map.cluster == map.cluster)
+                && !config.urls.contains(&node.url)
+            {
                 config.urls.push(node.url.clone());
             }
         }

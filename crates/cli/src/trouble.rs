@@ -146,6 +146,9 @@ fn next_step_after_refusal(error: &Error) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use roomkeeper_client::protocol;
+    use roomkeeper_client::types::Timestamp;
+
     use std::time::Duration;
 
     use super::*;
@@ -167,7 +170,7 @@ mod tests {
 
     #[test]
     fn code_tells_a_no_from_no_answer() {
-        let no = roomkeeper_client::protocol::Error::new(ErrorCode::NotFound, "no such room");
+        let no = protocol::Error::new(ErrorCode::NotFound, "no such room");
         assert_eq!(code(&anyhow::Error::new(Error::Server(no)).context("reading")), NO);
         assert_eq!(code(&anyhow::Error::new(refused())), NO_ANSWER);
         assert_eq!(code(&anyhow::anyhow!("no such file")), NO_ANSWER);
@@ -175,27 +178,29 @@ mod tests {
 
     #[test]
     fn every_refusal_of_a_read_only_cluster_has_one_text_and_one_code() {
-        let of_node =
-            roomkeeper_client::protocol::Error::new(ErrorCode::Unavailable, "read-only [read_only]");
+        let of_node = protocol::Error::caused_by(Cause::ReadOnly, "read-only");
         for error in [anyhow::Error::new(Error::Server(of_node)), anyhow::Error::new(ReadOnly)] {
             let error = error.context("cannot restore a");
             assert_eq!((explain(&error), code(&error)), (format!("error: cannot restore a: {NOTICE}"), NO));
         }
     }
 
+    fn restricted() -> Error {
+        let error =
+            protocol::Error::caused_by(Cause::Restricted, "restricted until 1800000000000 by a manager");
+        protocol::Error { until: Some(Timestamp(1_800_000_000_000)), ..error }.into()
+    }
+
     #[test]
     fn restricted_user_is_not_sent_to_the_token() {
-        let forbidden =
-            |text: &str| Error::Server(roomkeeper_client::protocol::Error::new(ErrorCode::Forbidden, text));
-        assert_eq!(next_step(&forbidden("no [restricted until=1800000000000]")), None);
-        assert!(next_step(&forbidden("the token does not allow this")).unwrap().contains("token inspect"));
+        assert_eq!(next_step(&restricted()), None);
+        let forbidden = protocol::Error::new(ErrorCode::Forbidden, "the token does not allow this");
+        assert!(next_step(&forbidden.into()).unwrap().contains("token inspect"));
     }
 
     #[test]
     fn end_of_a_restriction_is_a_date() {
-        let message = "restricted until 1800000000000 by a manager [restricted until=1800000000000]";
-        let error = Error::Server(roomkeeper_client::protocol::Error::new(ErrorCode::Forbidden, message));
-        let text = explain(&anyhow::Error::new(error).context("publishing"));
+        let text = explain(&anyhow::Error::new(restricted()).context("publishing"));
         assert!(text.contains("restricted until 2027-01-15T08:00:00Z by a manager"), "{text}");
     }
 

@@ -6,24 +6,14 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use reqwest::Method;
 use roomkeeper_protocol::{
-    self as current, Command, CommandKind, Limits, Reply, RoomRef, encode_command_json, validate,
+    self as current, Badge, Command, CommandKind, CreateOk, Limits, Reply, RoomRef, encode_command_json,
+    validate,
 };
 use roomkeeper_types::{NotifySetting, RoomName, Timestamp, UserId};
 
-use crate::protocol::CreateOk;
 use crate::rest::{Purpose, reply_to};
 use crate::room::wrong_reply;
 use crate::{Client, Error, NewRoom, Room};
-
-/// The result of [`Room::create_if_missing`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Creation {
-    /// The room's owner and life.
-    pub room: CreateOk,
-    /// Whether the room existed. An earlier attempt of the same call may have created it, if that attempt's answer was lost.
-    pub existed: bool,
-}
 
 /// A change for [`Client::describe`]. A field that is `None` keeps its value.
 #[derive(Debug, Clone, Default)]
@@ -58,20 +48,9 @@ pub struct Badges {
     pub is_incomplete: bool,
 }
 
-/// What a user has not read in the granted rooms that are not muted.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Badge {
-    /// The rooms with unread messages.
-    pub rooms: u64,
-    /// The unread messages. At the level `mentions`, only mentions and replies to the user count.
-    pub messages: u64,
-    /// The unread messages that mention the user.
-    pub mentions: u64,
-}
-
 impl Room {
-    /// As [`Room::create_with`], but an existing room is no error, and stays unchanged.
+    /// As [`Room::create_with`], but an existing room is no error, and stays unchanged. [`CreateOk::existed`] is also true if an
+    /// earlier attempt of this call has created the room, and its answer was lost.
     ///
     /// ```no_run
     /// # use roomkeeper_client::{NewRoom, Room};
@@ -86,10 +65,8 @@ impl Room {
     ///
     /// # Errors
     /// `already_exists`: the room is granted, and this user has no grant there.
-    pub async fn create_if_missing(&self, settings: NewRoom) -> Result<Creation, Error> {
-        let create = current::Create { if_missing: true, ..settings.into_create() };
-        let ok = self.send_create(create).await?;
-        Ok(Creation { existed: ok.existed, room: ok.into() })
+    pub async fn create_if_missing(&self, settings: NewRoom) -> Result<CreateOk, Error> {
+        self.send_create(current::Create { if_missing: true, ..settings.into_create() }).await
     }
 }
 
@@ -146,13 +123,10 @@ impl Client {
     pub async fn unread(&self, users: Option<Vec<UserId>>, prefix: Option<String>) -> Result<Badges, Error> {
         let body = encode_command_json(&Command::Unread(current::Unread { users, prefix }));
         let answer = self.send_any(Purpose::List, Method::POST, "/v1/unread", &body).await?;
-        let ok = match reply_to(CommandKind::Unread, &answer)? {
-            Reply::Unread(ok) => ok,
-            other => return Err(wrong_reply("unread", &other)),
-        };
-        let badge = |current::Badge { rooms, messages, mentions }| Badge { rooms, messages, mentions };
-        let users = ok.users.into_iter().map(|(user, counts)| (user, badge(counts))).collect();
-        Ok(Badges { users, is_incomplete: ok.incomplete })
+        match reply_to(CommandKind::Unread, &answer)? {
+            Reply::Unread(ok) => Ok(Badges { users: ok.users, is_incomplete: ok.incomplete }),
+            other => Err(wrong_reply("unread", &other)),
+        }
     }
 
     async fn change_once(&self, room: &RoomName, command: &Command) -> Result<Reply, Error> {

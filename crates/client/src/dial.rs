@@ -57,7 +57,7 @@ impl Dialer {
             return self.follow(url, 0).await.map_err(not_final);
         }
         let owner = match handshake(&self.config, &url).await {
-            Ok(Answer::Open(ws)) => return Ok(Link::new(*ws, self.config.codec.current(), origin(&url))),
+            Ok(Answer::Open(ws)) => return Ok(Link::new(*ws, self.config.codec, origin(&url))),
             Ok(Answer::Elsewhere(owner)) => owner,
             // A balancer ends TLS, and the nodes behind it advertise `http`.
             Err(Error::Insecure { url: owner, .. }) if owner != origin(base) => {
@@ -98,7 +98,7 @@ impl Dialer {
         loop {
             sleep(backoff.next_pause()).await;
             match handshake(&self.config, url).await? {
-                Answer::Open(ws) => return Ok(Link::new(*ws, self.config.codec.current(), origin(url))),
+                Answer::Open(ws) => return Ok(Link::new(*ws, self.config.codec, origin(url))),
                 Answer::Elsewhere(next) if origin(&next) != origin(owner) => {
                     return self.follow(next, 1).await;
                 }
@@ -116,7 +116,7 @@ impl Dialer {
     async fn follow(&self, mut url: Url, hops: usize) -> Result<Link, Error> {
         for _ in hops..=self.config.hops_max {
             match handshake(&self.config, &url).await? {
-                Answer::Open(ws) => return Ok(Link::new(*ws, self.config.codec.current(), origin(&url))),
+                Answer::Open(ws) => return Ok(Link::new(*ws, self.config.codec, origin(&url))),
                 Answer::Elsewhere(next) => {
                     tracing::debug!(room = self.room.as_ref().map(RoomName::as_str), from = %origin(&url), to = %origin(&next), "redirected");
                     self.metrics.redirected();

@@ -452,8 +452,8 @@ impl Driver {
         let deadline = now + self.config.deadline;
         match op {
             Op::Call { command, waiter, once } => self.session.call(command, waiter, deadline, once),
-            Op::Subscribe { options, wants_log, way, waiter } => {
-                if self.session.subscribe(options, wants_log, waiter, deadline) {
+            Op::Subscribe { options, way, waiter } => {
+                if self.session.subscribe(options, waiter, deadline) {
                     self.outlet.open(way);
                 }
             }

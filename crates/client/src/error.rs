@@ -3,11 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{Cause, CloseCode, ErrorCode};
+use roomkeeper_protocol::{self as protocol, Cause, CloseCode, ErrorCode};
 use roomkeeper_tls::explain;
 use roomkeeper_types::{Offset, Timestamp};
-
-use crate::protocol;
 
 /// Longest wait that a server or proxy can ask for with `Retry-After`.
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
@@ -220,9 +218,9 @@ impl Error {
     }
 
     /// The code, cause and time that the server has given in a reply, a close or a refused handshake.
-    fn refusal(&self) -> Option<roomkeeper_protocol::Error> {
+    fn refusal(&self) -> Option<protocol::Error> {
         let (code, text) = match self {
-            Self::Server(error) => (error.code, &error.message),
+            Self::Server(error) => return Some(error.clone()),
             Self::Closed { code, reason } if *code == CloseCode::Forbidden.number() => {
                 (ErrorCode::Forbidden, reason)
             }
@@ -232,7 +230,7 @@ impl Error {
             Self::Refused { status: 401, message, .. } => (ErrorCode::Unauthorized, message),
             _ => return None,
         };
-        Some(roomkeeper_protocol::Error::from_tagged(code, text))
+        Some(protocol::Error::from_tagged(code, text))
     }
 
     /// Whether the room refused because the user has no grant for the action. Drop cached messages if it refused a join.
@@ -312,12 +310,6 @@ fn root(error: &dyn std::error::Error) -> String {
     root.to_string()
 }
 
-impl From<roomkeeper_protocol::Error> for Error {
-    fn from(error: roomkeeper_protocol::Error) -> Self {
-        protocol::Error::from(error).into()
-    }
-}
-
 impl From<protocol::Error> for Error {
     fn from(error: protocol::Error) -> Self {
         match error.code {
@@ -334,10 +326,10 @@ mod tests {
 
     #[test]
     fn cause_does_not_depend_on_the_message() {
-        let caused_by = |cause| roomkeeper_protocol::Error::caused_by(cause, "reworded");
+        let caused_by = |cause| protocol::Error::caused_by(cause, "reworded");
         assert!(Error::from(caused_by(Cause::NoGrant)).is_missing_grant());
         let until = Some(Timestamp(1_800));
-        let restricted = Error::from(roomkeeper_protocol::Error { until, ..caused_by(Cause::Restricted) });
+        let restricted = Error::from(protocol::Error { until, ..caused_by(Cause::Restricted) });
         assert_eq!(restricted.restricted_until(), until);
         assert_eq!(restricted.to_string(), "forbidden: reworded");
     }
@@ -347,20 +339,5 @@ mod tests {
         let closed = |reason: &str| Error::Closed { code: 4500, reason: reason.to_owned() };
         assert!(closed("reworded [token_revoked]").is_revoked_token());
         assert!(!closed("the token is missing or no longer valid").is_revoked_token());
-    }
-
-    #[test]
-    fn released_programs_write_errors_as_literals() {
-        let error = protocol::code::Error {
-            code: ErrorCode::Forbidden,
-            message: "no grant [no_grant]".to_owned(),
-            retry: false,
-            first: None,
-            next: None,
-            retry_after_ms: None,
-            items: Vec::new(),
-            size_limit: None,
-        };
-        assert!(Error::Server(error).is_missing_grant());
     }
 }

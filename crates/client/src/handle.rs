@@ -51,7 +51,6 @@ pub(crate) enum Op {
     Subscribe {
         options: SubscribeOptions,
         /// Whether items are delivered with their attributes.
-        wants_log: bool,
         way: Way,
         waiter: Waiter,
     },

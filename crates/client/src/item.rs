@@ -1,4 +1,4 @@
-//! Items with their attributes: replies, edits, redactions and changes of grants.
+//! The items of a room's log, and the drafts that become them.
 
 use roomkeeper_protocol::{Data, Item, NewMessage};
 use roomkeeper_types::{
@@ -84,17 +84,15 @@ impl From<Item> for LogItem {
     }
 }
 
-impl From<crate::protocol::Item> for LogItem {
-    /// A plain message.
-    fn from(item: crate::protocol::Item) -> Self {
-        Item::from(item).into()
-    }
-}
-
 impl From<LogItem> for Item {
     fn from(LogItem { offset, epoch, id, from, time, sent, via, data, attributes }: LogItem) -> Self {
         Self { offset, epoch, id, from, time, sent, via, data, attributes: attributes.boxed() }
     }
+}
+
+/// Converts each element, between the wire's type and the client's.
+pub(crate) fn all<A: Into<B>, B>(values: Vec<A>) -> Vec<B> {
+    values.into_iter().map(Into::into).collect()
 }
 
 /// A range of a room's log.
@@ -107,7 +105,7 @@ pub struct LogPage {
     pub next: Offset,
 }
 
-/// A message, edit or redaction for [`Room::submit`](crate::Room::submit) or [`Outbox::submit`](crate::Outbox::submit).
+/// A message, edit or redaction for [`Room::publish`](crate::Room::publish) or [`Outbox::submit`](crate::Outbox::submit).
 ///
 /// ```
 /// # use roomkeeper_client::{Draft, protocol::Data, types::MessageId};
@@ -117,14 +115,29 @@ pub struct LogPage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
 pub struct Draft {
-    pub(crate) data: Data,
+    /// A new draft has a fresh id. A room stores an id once, so it is safe to publish a clone after an unknown outcome. An outbox
+    /// replaces the id: see [`Receipt::ids`](crate::Receipt::ids).
+    pub id: MessageId,
+    /// Its content; [`Data::Withheld`] for a redaction.
+    pub data: Data,
+    /// When it was written, by the sender's clock. An outbox sets it.
+    pub sent: Option<Timestamp>,
     pub(crate) attributes: Attributes,
 }
 
+/// Short for [`Draft::message`].
+pub fn message(data: Data) -> Draft {
+    Draft::message(data)
+}
+
 impl Draft {
+    fn new(data: Data, attributes: Attributes) -> Self {
+        Self { id: MessageId::generate(), data, sent: None, attributes }
+    }
+
     /// A message.
     pub fn message(data: Data) -> Self {
-        Self { data, attributes: Attributes::default() }
+        Self::new(data, Attributes::default())
     }
 
     /// Opens a stream: one message that grows by [parts](Draft::part) until its [end](Draft::end).
@@ -163,17 +176,22 @@ impl Draft {
     }
 
     fn step(step: StreamStep, stream: Option<MessageId>, data: Data) -> Self {
-        Self { data, attributes: Attributes::of_message(stream, false).in_stream(Some(step)) }
+        Self::new(data, Attributes::of_message(stream, false).in_stream(Some(step)))
     }
 
     /// New content for the message `target`.
     pub fn edit(target: MessageId, data: Data) -> Self {
-        Self { data, attributes: Attributes::of_target(ItemKind::Edit, target) }
+        Self::new(data, Attributes::of_target(ItemKind::Edit, target))
     }
 
     /// Removes the content of the message `target`, and of its edits.
     pub fn redaction(target: MessageId) -> Self {
-        Self { data: Data::Withheld, attributes: Attributes::of_target(ItemKind::Redaction, target) }
+        Self::new(Data::Withheld, Attributes::of_target(ItemKind::Redaction, target))
+    }
+
+    /// Replaces the id. A program that may publish again after a crash must use the same id as before.
+    pub fn with_id(self, id: MessageId) -> Self {
+        Self { id, ..self }
     }
 
     /// Sets `ref`, for example to the message that this one replies to. For an edit, redaction or part, it replaces the target.
@@ -232,12 +250,12 @@ impl Draft {
         self
     }
 
-    pub(crate) fn into_message(self, id: MessageId, sent: Option<Timestamp>) -> NewMessage {
-        NewMessage { id, data: self.data, sent, attributes: self.attributes.boxed() }
+    pub(crate) fn into_message(self) -> NewMessage {
+        NewMessage { id: self.id, data: self.data, sent: self.sent, attributes: self.attributes.boxed() }
     }
 
     pub(crate) fn of(message: &NewMessage) -> Self {
         let attributes = message.attributes.as_deref().cloned().unwrap_or_default();
-        Self { data: message.data.clone(), attributes }
+        Self { id: message.id, data: message.data.clone(), sent: message.sent, attributes }
     }
 }

@@ -32,8 +32,8 @@
 //!
 //! [`Room::watch`] follows a view of the room's app.
 //!
-//! A [`Draft`] is a reply, an edit or a redaction. Timelines apply edits and redactions; [`Room::subscribe_log`] delivers them as
-//! [`LogItem`]s. [`NewRoom::granted`] makes a private room, [`Client::grant`] admits users to it, and [`Client::granted_rooms`] lists a
+//! A [`Draft`] is a message, an edit or a redaction. Timelines apply edits and redactions; [`Room::subscribe`] delivers them as
+//! [`LogItem`]s. [`NewRoom::granted`] makes a private room, [`Client::grant`] admits users to it, and [`Client::rooms`] lists a
 //! user's rooms.
 //!
 //! [`Room::create_if_missing`] makes a conversation with its title and members, and [`Draft::mentioning`] addresses users.
@@ -62,6 +62,7 @@ mod heartbeat;
 mod inbox;
 mod item;
 mod link;
+mod list;
 mod manage;
 mod model;
 mod outbox;
@@ -86,12 +87,13 @@ mod window;
 
 pub use client::{Client, ClientConfig, Counts, Metrics, Route};
 pub use connection::{Connection, ConnectionState};
-pub use conversation::{Badge, Badges, Creation, Description};
+pub use conversation::{Badges, Description};
 pub use error::Error;
 pub use files::{Download, FileLinks, NewFile};
-pub use grants::{Grant, GrantedRoom, NewGrant, NewRoom, Notice, RoomDetails, RoomPage, RoomQuery};
+pub use grants::{NewGrant, NewRoom, Notice};
 pub use inbox::Inbox;
-pub use item::{Draft, LogItem, LogPage};
+pub use item::{Draft, LogItem, LogPage, message};
+pub use list::{ListedRoom, RoomPage};
 pub use model::{
     ClusterMap, GapKind, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry,
     ReplicaLag, RoomInfo, ShardEntry, ShardMove, ShardUsage, Survival, SurvivalGap,
@@ -101,11 +103,11 @@ pub use outbox::timeline::{
     TimelineView,
 };
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
-pub use page::{CurrentMessage, MessagePage, PageQuery, ReactionTotal};
+pub use page::{CurrentMessage, MessagePage, PageQuery};
 pub use proofs::Proven;
 #[doc(hidden)]
 pub use proxy::http_builder;
-pub use room::{PublishTicket, Room, message};
+pub use room::{PublishTicket, Room};
 pub use search::{Hit, Search, SearchQuery};
 pub use subscription::{Event, Presence, SubscribeOptions, Subscription};
 pub use summary::{Summary, SummaryQuery, SummarySnapshot};
@@ -113,6 +115,9 @@ pub use token::TokenSource;
 pub use transfer::{GrantSource, Imported};
 pub use view::{ViewSnapshot, ViewStatus};
 pub use window::{Window, WindowSnapshot};
+
+#[doc(inline)]
+pub use roomkeeper_protocol::{Badge, GrantEntry as Grant, ReactionTotal};
 
 /// Which authorities are trusted, and why a file of theirs cannot be used.
 pub use roomkeeper_tls::{FileError, Roots};

@@ -5,6 +5,7 @@ use roomkeeper_protocol::admin::{AppRows, Deletions};
 use roomkeeper_types::{OptionsChange, RoomName};
 use serde::Deserialize;
 
+use crate::model::OptionsJson;
 use crate::protocol::RoomOptions;
 use crate::rest::json;
 use crate::{Client, Error};
@@ -19,6 +20,7 @@ impl Client {
     pub async fn set_options(&self, room: &RoomName, change: OptionsChange) -> Result<RoomOptions, Error> {
         #[derive(Deserialize)]
         struct Changed {
+            #[serde(with = "OptionsJson")]
             options: RoomOptions,
         }
         let body = serde_json::json!({ "options": change }).to_string().into();

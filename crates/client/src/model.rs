@@ -3,12 +3,14 @@
 //! [`ClusterMap`], [`NodeEntry`] and [`NodeState`] are not the node's own types: they must read the answers of older and newer
 //! releases, and a missing `peer` is an empty string here.
 
+use bytes::Bytes;
 pub use roomkeeper_protocol::admin::{
     Gap as SurvivalGap, GapKind, NodeLoad, NodeVersion, ReplicaEntry, ShardEntry, ShardMove, ShardUsage,
     Survival,
 };
-use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, ShardId};
+use roomkeeper_types::{Access, ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, ShardId};
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 
 use crate::protocol::RoomOptions;
 
@@ -107,6 +109,7 @@ pub enum NodeState {
 
 /// A room (`GET /v1/rooms/{room}`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct RoomInfo {
     /// Its name.
     pub room: RoomName,
@@ -134,12 +137,18 @@ pub struct RoomInfo {
     pub options: RoomOptions,
     /// Its replicas.
     pub replicas: Vec<ReplicaLag>,
+    /// Its description: the text of a JSON object. Not serialized.
+    #[serde(default, deserialize_with = "json_text", skip_serializing)]
+    pub meta: Option<Bytes>,
+    /// Whether members see how far the others have read. Not serialized.
+    #[serde(default, skip_serializing)]
+    pub receipts: bool,
 }
 
-/// [`RoomOptions`] on this wire.
+/// [`RoomOptions`] in an answer, which may have the options of a later release.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "RoomOptions")]
-struct OptionsJson {
+pub(crate) struct OptionsJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     retain_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -152,6 +161,8 @@ struct OptionsJson {
     max_members: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     proofs: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    access: Option<Access>,
 }
 
 /// A room's replica.
@@ -178,4 +189,9 @@ pub struct LocalCopy {
 fn life<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<LifeId>, D::Error> {
     let text = Option::<String>::deserialize(deserializer)?;
     text.map(|text| text.parse().map_err(serde::de::Error::custom)).transpose()
+}
+
+fn json_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Bytes>, D::Error> {
+    let value = Option::<Box<RawValue>>::deserialize(deserializer)?;
+    Ok(value.map(|value| Bytes::copy_from_slice(value.get().as_bytes())))
 }

@@ -1,10 +1,10 @@
 //! Pages of messages in their latest state. docs/reading.md specifies them.
 
 use bytes::Bytes;
-use roomkeeper_protocol::{self as current, Command, CommandKind, Reply, RoomRef};
+use roomkeeper_protocol::{self as current, Command, CommandKind, ReactionTotal, Reply, RoomRef};
 use roomkeeper_types::{Direction, LifeId, MessageId, Offset, Only, Progress, RoomName, Start, Timestamp};
 
-use crate::protocol::message::all;
+use crate::item::all;
 use crate::rest::reply_to;
 use crate::room::wrong_reply;
 use crate::{Client, Error, LogItem, Room};
@@ -131,30 +131,12 @@ pub struct CurrentMessage {
     pub reactions: u64,
     /// The newest of those, oldest first: up to 100.
     pub latest_reactions: Vec<LogItem>,
-    /// All its reactions by kind, the most used first: up to 50 kinds. A cluster without conversations sends none.
+    /// All its reactions by kind, the most used first: up to 50 kinds.
     pub reaction_totals: Vec<ReactionTotal>,
     /// The parts of a stream, each the text of a JSON value.
     pub parts: Vec<Bytes>,
     /// How far a stream has come; `None` for other messages, and after a redaction.
     pub progress: Option<Progress>,
-}
-
-/// The reactions to a message whose data is the same JSON value, of at most 128 bytes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ReactionTotal {
-    /// The text of that value.
-    pub data: Bytes,
-    /// The number of distinct users who sent it.
-    pub users: u64,
-    /// The ids of this user's reactions among them, at most 10. Redact them to take the reaction back.
-    pub own: Vec<MessageId>,
-}
-
-impl From<current::ReactionTotal> for ReactionTotal {
-    fn from(current::ReactionTotal { data, users, own }: current::ReactionTotal) -> Self {
-        Self { data, users, own }
-    }
 }
 
 impl From<current::CurrentMessage> for CurrentMessage {
@@ -166,7 +148,7 @@ impl From<current::CurrentMessage> for CurrentMessage {
             unread_replies: relations.unread_replies,
             reactions: relations.reactions,
             latest_reactions: all(relations.latest_reactions),
-            reaction_totals: all(relations.reaction_totals),
+            reaction_totals: relations.reaction_totals,
             parts: relations.parts,
             progress: relations.progress,
         }

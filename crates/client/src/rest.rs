@@ -8,46 +8,21 @@ use futures::future::BoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use roomkeeper_protocol::{
-    Command, CommandKind, Commit, Create, ErrorCode, HoldOk, HoldRef, Member, Placement, Publish, PublishOk,
-    Reply, RoomRef, decode_error_json, decode_reply_json, encode_command_json,
+    Command, CommandKind, ErrorCode, Publish, PublishOk, Reply, RoomRef, decode_error_json,
+    decode_reply_json, encode_command_json,
 };
-use roomkeeper_types::{ConsumerId, MessageId, Offset, RoomName};
+use roomkeeper_types::RoomName;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::dial::{Targets, origin, parse_base};
-use crate::protocol::message::all;
-use crate::protocol::{CreateOk, NewMessage, RoomOptions, Rooms, RoomsOk};
 use crate::retry::{Access, BACKOFF, Retry, at_least, hedge};
-use crate::room::{millis, wrong_reply};
+use crate::room::wrong_reply;
 use crate::token::{Refusals, blame_source};
-use crate::{Client, ClusterMap, Error, LocalCopy, RoomInfo, Route};
+use crate::{Client, ClusterMap, Draft, Error, LocalCopy, RoomInfo, Route};
 
 impl Client {
-    /// A page of the list of rooms.
-    ///
-    /// # Errors
-    /// [`Error::Deadline`], the server's definite no.
-    pub async fn rooms(&self, query: &Rooms) -> Result<RoomsOk, Error> {
-        let mut pairs = Vec::new();
-        if let Some(prefix) = &query.prefix {
-            pairs.push(("prefix", prefix.clone()));
-        }
-        if let Some(after) = &query.after {
-            pairs.push(("after", after.clone()));
-        }
-        for (name, number) in [("limit", query.limit), ("page", query.page)] {
-            if let Some(number) = number {
-                pairs.push((name, number.to_string()));
-            }
-        }
-        match reply_to(CommandKind::Rooms, &self.get_any(LIST_PATH, &pairs).await?)? {
-            Reply::Rooms(rooms) => Ok(rooms.into()),
-            other => Err(wrong_reply("rooms", &other)),
-        }
-    }
-
-    /// A room's owner, replicas and offsets, as its owner says.
+    /// A room's owner, replicas, offsets, options and description, as its owner says.
     ///
     /// # Errors
     /// `not_found`, [`Error::Deadline`].
@@ -56,24 +31,7 @@ impl Client {
         json(&url, &body)
     }
 
-    /// Creates a room. Options left out are the cluster's.
-    ///
-    /// # Errors
-    /// As [`Room::create`](crate::Room::create).
-    pub async fn create_room(
-        &self,
-        room: &RoomName,
-        options: RoomOptions,
-        placement: Option<Placement>,
-    ) -> Result<CreateOk, Error> {
-        let create = Command::Create(Create { options: options.into(), placement, ..Create::default() });
-        match self.command(Method::PUT, room, "", &create).await? {
-            Reply::Create(ok) => Ok(ok.into()),
-            other => Err(wrong_reply("create", &other)),
-        }
-    }
-
-    /// Deletes a room and all its messages.
+    /// Deletes a room and all its messages, without a socket.
     ///
     /// # Errors
     /// As [`Room::delete`](crate::Room::delete).
@@ -84,111 +42,23 @@ impl Client {
         }
     }
 
-    /// Who is in a room, one for each user and device.
-    ///
-    /// # Errors
-    /// As [`Room::presence`](crate::Room::presence).
-    pub async fn presence(&self, room: &RoomName) -> Result<Vec<Member>, Error> {
-        let (mut members, mut after) = (Vec::new(), None::<String>);
-        loop {
-            let query: Vec<_> = after.iter().map(|after| ("after", after.clone())).collect();
-            let (url, body) = self.get_any(&format!("/v1/rooms/{}/presence", room.in_path()), &query).await?;
-            match decode_reply_json(CommandKind::Presence, &body) {
-                Ok(Reply::Presence(ok)) => {
-                    members.extend(ok.members);
-                    after = ok.next;
-                }
-                Ok(other) => return Err(wrong_reply("presence", &other)),
-                Err(error) => return Err(unreadable(&url, error)),
-            }
-            if after.is_none() {
-                return Ok(members);
-            }
-        }
-    }
-
-    /// Moves a consumer's durable cursor, and returns it; offset 0 only returns it.
-    ///
-    /// # Errors
-    /// As [`Room::commit`](crate::Room::commit).
-    pub async fn commit(
-        &self,
-        room: &RoomName,
-        consumer: ConsumerId,
-        offset: Offset,
-    ) -> Result<Offset, Error> {
-        let room_ref = RoomRef::default();
-        let commit = Command::Commit(Commit {
-            room: room_ref,
-            consumer,
-            offset,
-            reset: false,
-            user: None,
-            lazy: false,
-        });
-        match self.command(Method::POST, room, "/cursors", &commit).await? {
-            Reply::Commit(ok) => Ok(ok.committed),
-            other => Err(wrong_reply("commit", &other)),
-        }
-    }
-
     /// Appends messages, all or none, without a socket: for rooms that are used now and then.
     ///
     /// # Errors
     /// As [`Room::publish`](crate::Room::publish).
-    pub async fn publish(&self, room: &RoomName, messages: Vec<NewMessage>) -> Result<PublishOk, Error> {
-        self.append(room, messages, None).await
-    }
-
-    /// Stores messages without offsets, to be confirmed or rolled back.
-    ///
-    /// # Errors
-    /// As [`Room::hold`](crate::Room::hold).
-    pub async fn hold(
-        &self,
-        room: &RoomName,
-        messages: Vec<NewMessage>,
-        time: Duration,
-    ) -> Result<PublishOk, Error> {
-        self.append(room, messages, Some(millis(time))).await
-    }
-
-    async fn append(
-        &self,
-        room: &RoomName,
-        messages: Vec<NewMessage>,
-        hold_ms: Option<u64>,
-    ) -> Result<PublishOk, Error> {
-        let (room_ref, messages) = (RoomRef::default(), all(messages));
-        let publish =
-            Command::Publish(Publish { room: room_ref, messages, expect: None, hold_ms, timeout_ms: None });
+    pub async fn publish(&self, room: &RoomName, drafts: Vec<Draft>) -> Result<PublishOk, Error> {
+        let (room_ref, messages) =
+            (RoomRef::default(), drafts.into_iter().map(Draft::into_message).collect());
+        let publish = Command::Publish(Publish {
+            room: room_ref,
+            messages,
+            expect: None,
+            hold_ms: None,
+            timeout_ms: None,
+        });
         match self.command(Method::POST, room, "/messages", &publish).await? {
             Reply::Publish(ok) => Ok(ok),
             other => Err(wrong_reply("publish", &other)),
-        }
-    }
-
-    /// Appends what was held, in one piece.
-    ///
-    /// # Errors
-    /// As [`Room::confirm`](crate::Room::confirm).
-    pub async fn confirm(&self, room: &RoomName, ids: Vec<MessageId>) -> Result<HoldOk, Error> {
-        let confirm = Command::Confirm(HoldRef { room: RoomRef::default(), ids });
-        match self.command(Method::POST, room, "/confirm", &confirm).await? {
-            Reply::Confirm(ok) => Ok(ok),
-            other => Err(wrong_reply("confirm", &other)),
-        }
-    }
-
-    /// Drops what was held.
-    ///
-    /// # Errors
-    /// As [`Room::rollback`](crate::Room::rollback).
-    pub async fn rollback(&self, room: &RoomName, ids: Vec<MessageId>) -> Result<(), Error> {
-        let rollback = Command::Rollback(HoldRef { room: RoomRef::default(), ids });
-        match self.command(Method::POST, room, "/rollback", &rollback).await? {
-            Reply::Rollback => Ok(()),
-            other => Err(wrong_reply("rollback", &other)),
         }
     }
 
@@ -199,15 +69,6 @@ impl Client {
     pub async fn cluster_map(&self) -> Result<ClusterMap, Error> {
         let (url, body) = self.get_any("/v1/cluster", &[]).await?;
         json(&url, &body)
-    }
-
-    /// Nodes and shards, as that node sees them now.
-    ///
-    /// # Errors
-    /// [`Error::Unreachable`] and the like: nothing is retried.
-    pub async fn cluster_map_of(&self, node: &str) -> Result<ClusterMap, Error> {
-        let url = at(&parse_base(node)?, "/v1/cluster", &[]);
-        json(&url, &self.get(&url).await?)
     }
 
     /// What the node at this URL says of itself and the cluster. With `relay_to`, it asks that node instead.

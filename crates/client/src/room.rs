@@ -8,16 +8,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{
-    self as current, Command, Commit, Data, History, HoldOk, HoldRef, Isolation, Member, Placement, Presence,
-    Publish, PublishOk, Reply, RoomRef, Signal, Watch,
+    self as current, Command, Commit, CreateOk, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member,
+    Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
 };
 use roomkeeper_types::{ConsumerId, Life, MessageId, Offset, RoomName, UserId};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::feed::Flow;
 use crate::handle::{Answer, Handle, Op, Waiter, Way};
-use crate::protocol::message::all;
-use crate::protocol::{CreateOk, HelloOk, HistoryOk, NewMessage, RoomOptions};
+use crate::item::all;
 use crate::{
     Client, Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot,
 };
@@ -63,73 +62,49 @@ impl Room {
         &self.name
     }
 
-    /// Appends messages, all or none, and waits until they are on the disks of a majority of replicas.
+    /// Appends drafts of one kind, all or none, and waits until they are on the disks of a majority of replicas.
     ///
     /// # Errors
     /// The server's definite no, or [`Error::Deadline`] where the outcome is not known: publish the same
-    /// messages (with their ids) again. After a reconnect within the call `duplicates` may say `true` for
-    /// messages that this very call stored.
-    pub async fn publish(&self, messages: Vec<NewMessage>) -> Result<PublishOk, Error> {
-        self.publish_pipelined(messages).await?.await
+    /// drafts again. After a reconnect within the call `duplicates` may say `true` for messages that this very call stored.
+    ///
+    /// `bad_request`: the kinds differ. For edits and redactions, `not_found`, `trimmed`, `gone` (the target is redacted) and
+    /// `forbidden` (it is another user's) list the causes in `items`.
+    pub async fn publish(&self, drafts: Vec<Draft>) -> Result<PublishOk, Error> {
+        self.publish_pipelined(drafts).await?.await
     }
 
     /// Appends messages only if the room's next offset is `expect`.
     ///
     /// # Errors
     /// As [`Room::publish`]; `conflict` that names the next offset if it is another one.
-    pub async fn publish_expecting(
-        &self,
-        messages: Vec<NewMessage>,
-        expect: Offset,
-    ) -> Result<PublishOk, Error> {
-        self.send(all(messages), Some(expect), None).await?.await
+    pub async fn publish_expecting(&self, drafts: Vec<Draft>, expect: Offset) -> Result<PublishOk, Error> {
+        self.send(drafts, Some(expect), None).await?.await
     }
 
     /// Appends messages like [`Room::publish`], but returns once they are on their way, so that the next ones can follow before the
     /// answer. Publishes of one task keep their order, also over reconnects. Waits while the window is full.
     ///
     /// # Errors
-    /// [`Error::Stopped`] if the room's handle was closed.
-    pub async fn publish_pipelined(&self, messages: Vec<NewMessage>) -> Result<PublishTicket, Error> {
-        self.send(all(messages), None, None).await
-    }
-
-    /// Appends drafts of one kind under these ids, all or none.
-    ///
-    /// # Errors
-    /// As [`Room::publish`]. `bad_request`: the kinds differ, or the server is too old. For edits and redactions, `not_found`,
-    /// `trimmed`, `gone` (the target is redacted) and `forbidden` (it is another user's) list the causes in `items`.
-    pub async fn submit(&self, drafts: Vec<(MessageId, Draft)>) -> Result<PublishOk, Error> {
-        self.submit_pipelined(drafts).await?.await
-    }
-
-    /// Appends drafts like [`Room::submit`], but returns once they are on their way, as [`Room::publish_pipelined`] does.
-    ///
-    /// # Errors
-    /// `bad_request`: the kinds differ. [`Error::Stopped`].
-    pub async fn submit_pipelined(&self, drafts: Vec<(MessageId, Draft)>) -> Result<PublishTicket, Error> {
-        if drafts.windows(2).any(|pair| pair[0].1.attributes.kind != pair[1].1.attributes.kind) {
-            let text = "drafts: expected only messages, only edits or only redactions";
-            return Err(current::Error::bad_request(text).into());
-        }
-        let messages = drafts.into_iter().map(|(id, draft)| draft.into_message(id, None)).collect();
-        self.send(messages, None, None).await
+    /// `bad_request`: the kinds differ. [`Error::Stopped`] if the room's handle was closed.
+    pub async fn publish_pipelined(&self, drafts: Vec<Draft>) -> Result<PublishTicket, Error> {
+        self.send(drafts, None, None).await
     }
 
     /// Gives one of the user's messages new content.
     ///
     /// # Errors
-    /// As [`Room::submit`].
+    /// As [`Room::publish`].
     pub async fn edit(&self, target: MessageId, data: Data) -> Result<PublishOk, Error> {
-        self.submit(vec![(MessageId::generate(), Draft::edit(target, data))]).await
+        self.publish(vec![Draft::edit(target, data)]).await
     }
 
     /// Removes the content of a message and of its edits from all replicas. Another user's message requires `manage`.
     ///
     /// # Errors
-    /// As [`Room::submit`].
+    /// As [`Room::publish`].
     pub async fn redact(&self, target: MessageId) -> Result<PublishOk, Error> {
-        self.submit(vec![(MessageId::generate(), Draft::redaction(target))]).await
+        self.publish(vec![Draft::redaction(target)]).await
     }
 
     /// Stores messages without offsets, for [`Room::confirm`] to append or [`Room::rollback`] to drop, both with
@@ -137,8 +112,8 @@ impl Room {
     ///
     /// # Errors
     /// As [`Room::publish`].
-    pub async fn hold(&self, messages: Vec<NewMessage>, time: Duration) -> Result<PublishOk, Error> {
-        self.send(all(messages), None, Some(millis(time))).await?.await
+    pub async fn hold(&self, drafts: Vec<Draft>, time: Duration) -> Result<PublishOk, Error> {
+        self.send(drafts, None, Some(millis(time))).await?.await
     }
 
     /// Appends what was held, in one piece. Doing it again returns the same offsets.
@@ -174,12 +149,14 @@ impl Room {
         }
     }
 
-    /// Receives the room's messages, and what else happens there. One subscription per handle at a time.
+    /// Receives the items of the room's log, and what else happens there. One subscription per handle at a time.
+    ///
+    /// Edits, redactions and changes of grants are items too: [`LogItem::attributes`](crate::LogItem::attributes) has the kind.
     ///
     /// ```no_run
     /// # use futures::StreamExt;
-    /// # use roomkeeper_client::{Error, Event, Room, SubscribeOptions};
-    /// # fn bill(_: &roomkeeper_client::protocol::Item) {}
+    /// # use roomkeeper_client::{Error, Event, LogItem, Room, SubscribeOptions, types::ItemKind};
+    /// # fn bill(_: &LogItem) {}
     /// # async fn example(room: Room) -> Result<(), Error> {
     /// // Behind what any process called "billing" has committed, at most 100 messages ahead of it.
     /// let options = SubscribeOptions {
@@ -190,7 +167,9 @@ impl Room {
     /// while let Some(event) = orders.next().await.transpose()? {
     ///     if let Event::Items(items) = event {
     ///         for item in items {
-    ///             bill(&item);
+    ///             if item.attributes.kind == ItemKind::Message {
+    ///                 bill(&item);
+    ///             }
     ///             orders.commit(item.offset).await?;
     ///         }
     ///     }
@@ -203,32 +182,26 @@ impl Room {
     /// The server's definite no (`trimmed`, `forbidden`, …), [`Error::Deadline`],
     /// [`Error::AlreadySubscribed`].
     pub async fn subscribe(&self, options: impl Into<SubscribeOptions>) -> Result<Subscription, Error> {
-        self.join(options.into(), false).await
-    }
-
-    /// Receives the room's items like [`Room::subscribe`], but as [`Event::Log`](crate::Event::Log) instead of
-    /// [`Event::Items`](crate::Event::Items). Use it if you need replies, edits, redactions or changes of grants.
-    ///
-    /// # Errors
-    /// As [`Room::subscribe`].
-    pub async fn subscribe_log(&self, options: impl Into<SubscribeOptions>) -> Result<Subscription, Error> {
-        self.join(options.into(), true).await
-    }
-
-    async fn join(&self, options: SubscribeOptions, wants_log: bool) -> Result<Subscription, Error> {
+        let options = options.into();
         let (events, receiver) = mpsc::channel(self.client.config().buffer);
         let flow = Flow::new(&options);
         let (tell_read, read) = flow.needs_reads().then(|| watch::channel(Offset(0))).unzip();
         let way = Way { events, read, window: flow.window() };
         let consumer = options.consumer.clone();
         let (waiter, answer) = Waiter::new(None);
-        self.handle.send(Op::Subscribe { options, wants_log, way, waiter }).await?;
+        self.handle.send(Op::Subscribe { options, way, waiter }).await?;
         match answer.await.map_err(|_| Error::Stopped)?? {
-            Reply::Join(ok) => {
-                Ok(Subscription::new(ok.into(), receiver, tell_read, consumer, self.handle.clone()))
-            }
+            Reply::Join(ok) => Ok(Subscription::new(ok, receiver, tell_read, consumer, self.handle.clone())),
             other => Err(wrong_reply("join", &other)),
         }
+    }
+
+    /// Another name of [`Room::subscribe`].
+    ///
+    /// # Errors
+    /// As [`Room::subscribe`].
+    pub async fn subscribe_log(&self, options: impl Into<SubscribeOptions>) -> Result<Subscription, Error> {
+        self.subscribe(options).await
     }
 
     /// Follows a view of the room's app, for example the result of a poll. `args` is what it is computed for: the text of a JSON
@@ -323,54 +296,29 @@ impl Room {
         }
     }
 
-    /// Reads a piece of the room's log: at most `limit` messages, 1 to 1,000, from an offset, a range or the
+    /// Reads a piece of the room's log: at most `limit` items, 1 to 1,000, from an offset, a range or the
     /// beginning on.
     ///
     /// # Errors
     /// As [`Room::subscribe`].
-    pub async fn history(&self, from: current::From, limit: u32) -> Result<HistoryOk, Error> {
-        self.read(from, limit).await.map(Into::into)
-    }
-
-    /// Reads a piece of the room's log like [`Room::history`], with the attributes of each item.
-    ///
-    /// # Errors
-    /// As [`Room::subscribe`].
-    pub async fn read_log(&self, from: current::From, limit: u32) -> Result<LogPage, Error> {
-        self.read(from, limit).await.map(|ok| LogPage { items: all(ok.items), next: ok.next })
-    }
-
-    async fn read(&self, from: current::From, limit: u32) -> Result<current::HistoryOk, Error> {
+    pub async fn history(&self, from: current::From, limit: u32) -> Result<LogPage, Error> {
         let history =
             History { room: RoomRef::default(), from, limit: Some(limit), isolation: Isolation::Committed };
         match self.handle.call(Command::History(history)).await? {
-            Reply::History(ok) => Ok(ok),
+            Reply::History(ok) => Ok(LogPage { items: all(ok.items), next: ok.next }),
             other => Err(wrong_reply("history", &other)),
         }
-    }
-
-    /// Creates the room with these options, where nothing is said with the cluster's, and put where `placement` says:
-    /// by its name's hash without one.
-    ///
-    /// # Errors
-    /// `already_exists`; it may be this very call's work if the first attempt's answer was lost.
-    pub async fn create(
-        &self,
-        options: RoomOptions,
-        placement: Option<Placement>,
-    ) -> Result<CreateOk, Error> {
-        self.create_with(NewRoom { options, placement, ..NewRoom::default() }).await
     }
 
     /// Creates the room with these settings, for example [`NewRoom::granted`].
     ///
     /// # Errors
-    /// As [`Room::create`].
+    /// `already_exists`; it may be this very call's work if the first attempt's answer was lost.
     pub async fn create_with(&self, settings: NewRoom) -> Result<CreateOk, Error> {
-        self.send_create(settings.into_create()).await.map(Into::into)
+        self.send_create(settings.into_create()).await
     }
 
-    pub(crate) async fn send_create(&self, create: current::Create) -> Result<current::CreateOk, Error> {
+    pub(crate) async fn send_create(&self, create: current::Create) -> Result<CreateOk, Error> {
         let has_meta = create.conversation.meta.is_some();
         let command = Command::Create(create);
         if has_meta {
@@ -399,11 +347,6 @@ impl Room {
     /// # Errors
     /// [`Error::Deadline`] with the reason, or the server's definite no.
     pub async fn connect(&self) -> Result<HelloOk, Error> {
-        self.greeting().await.map(HelloOk::from)
-    }
-
-    /// Like `connect`, with the fields that the released type lacks.
-    pub(crate) async fn greeting(&self) -> Result<current::HelloOk, Error> {
         self.handle.connect().await
     }
 
@@ -415,7 +358,7 @@ impl Room {
         }
     }
 
-    /// The last reply to a join, with all its fields.
+    /// The last reply to a join.
     pub(crate) fn last_join(&self) -> Option<current::JoinOk> {
         self.handle.shared.lock().joined.clone()
     }
@@ -440,12 +383,17 @@ impl Room {
         self.handle.close().await;
     }
 
-    pub(crate) async fn send(
+    async fn send(
         &self,
-        messages: Vec<current::NewMessage>,
+        drafts: Vec<Draft>,
         expect: Option<Offset>,
         hold_ms: Option<u64>,
     ) -> Result<PublishTicket, Error> {
+        if drafts.array_windows().any(|[one, next]| one.attributes.kind != next.attributes.kind) {
+            let text = "drafts: expected only messages, only edits or only redactions";
+            return Err(current::Error::bad_request(text).into());
+        }
+        let messages = drafts.into_iter().map(Draft::into_message).collect();
         let permit = self.window.clone().acquire_owned().await.map_err(|_| Error::Stopped)?;
         let (waiter, answer) = Waiter::new(Some(permit));
         let room = RoomRef::default();
@@ -471,12 +419,6 @@ pub(crate) fn millis(time: Duration) -> u64 {
 pub(crate) fn wrong_reply(command: &str, got: &Reply) -> Error {
     let reason = format!("the reply to {command} is another command's: {got:?}");
     Error::Unreadable { url: "the server".into(), reason }
-}
-
-/// A message with a fresh id. To publish it again after a crash, choose the id yourself.
-#[must_use]
-pub fn message(data: Data) -> NewMessage {
-    NewMessage { id: MessageId::generate(), data, sent: None }
 }
 
 /// A publish on its way: a future of its answer. Dropping it does not take the publish back.

@@ -4,7 +4,7 @@ use reqwest::Method;
 use roomkeeper_protocol::{self as current, Command, CommandKind, Has, Reply, RoomRef, encode_command_json};
 use roomkeeper_types::{LifeId, MessageId, RoomName, Timestamp, UserId};
 
-use crate::protocol::message::all;
+use crate::item::all;
 use crate::rest::{Purpose, reply_to};
 use crate::room::wrong_reply;
 use crate::{Client, CurrentMessage, Error};

@@ -5,22 +5,19 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::Stream;
-use roomkeeper_protocol::{Commit, Data, From, Isolation, Member, OwnerHint, RoomRef};
+use roomkeeper_protocol::{Commit, Data, From, Isolation, JoinOk, Member, OwnerHint, RoomRef};
 use roomkeeper_types::{ConsumerId, MessageId, Offset, Timestamp, UserId};
 use tokio::sync::{mpsc, watch};
 
 use crate::handle::Handle;
-use crate::protocol::{Item, JoinOk};
 use crate::{Error, LogItem, room};
 
 /// Something a subscriber is told.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
-    /// Messages. Over all of a subscription's events: every offset once, in order, except after [`Event::Restored`].
-    Items(Vec<Item>),
-    /// Items with their attributes, in the order of [`Event::Items`]. Only [`Room::subscribe_log`](crate::Room::subscribe_log) yields them.
-    Log(Vec<LogItem>),
+    /// Items of all kinds. Over all of a subscription's events: every offset once, in order, except after [`Event::Restored`].
+    Items(Vec<LogItem>),
     /// Who came and went; only with [`SubscribeOptions::presence`](crate::SubscribeOptions::presence).
     Presence(Presence),
     /// A signal: at most once. One that finds the subscription's buffer full is dropped.
@@ -35,7 +32,7 @@ pub enum Event {
     /// no more.
     Held {
         /// Its messages in the sender's order, with offset 0: they have none yet.
-        items: Vec<Item>,
+        items: Vec<LogItem>,
         /// When it runs out.
         expires: Timestamp,
     },
@@ -125,7 +122,6 @@ impl Stream for Subscription {
         let polled = self.events.poll_recv(cx);
         let last = match &polled {
             Poll::Ready(Some(Ok(Event::Items(items)))) => items.last().map(|item| item.offset),
-            Poll::Ready(Some(Ok(Event::Log(items)))) => items.last().map(|item| item.offset),
             Poll::Ready(Some(Ok(Event::Restored { .. }))) => {
                 self.room.shared.lock().unread_restores.pop_front();
                 Some(Offset(0))

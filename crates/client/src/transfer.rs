@@ -81,23 +81,11 @@ impl Client {
     /// Creates a room from an export, all of it or nothing. With `replace`, it takes the place of an existing room. Requires the
     /// role `admin` and the action `create`, and `delete` to replace.
     ///
+    /// Without `grants`, a copy under a new name gets the saved ones, and any other room the current ones.
+    ///
     /// # Errors
     /// `already_exists`, `forbidden`; `bad_request` names the export's line. Nothing is retried, since `export` is read once.
     pub async fn import_room(
-        &self,
-        room: &RoomName,
-        export: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
-        replace: bool,
-    ) -> Result<Imported, Error> {
-        self.import_room_with_grants(room, export, replace, None).await
-    }
-
-    /// As [`Client::import_room`], with a choice of grants. By default a copy under a new name gets the saved ones, and any other
-    /// room the current ones.
-    ///
-    /// # Errors
-    /// As [`Client::import_room`].
-    pub async fn import_room_with_grants(
         &self,
         room: &RoomName,
         export: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,

@@ -61,7 +61,7 @@ pub(super) fn asker(recorder: &Recorder, urls: &[String], chat: &RoomName) -> Re
 pub(crate) async fn begin_burst(recorder: &Recorder, urls: &[String], chat: &RoomName) -> Result<()> {
     let asker = asker(recorder, urls, chat)?;
     let room = asker.open();
-    let mut subscription = room.subscribe_log(From::Last(1)).await?;
+    let mut subscription = room.subscribe(From::Last(1)).await?;
     let script = |number| Script {
         room: asker.room.clone(),
         delay_ms: BURST_BEGIN_MS + number * BURST_STEP_MS,
@@ -73,7 +73,7 @@ pub(crate) async fn begin_burst(recorder: &Recorder, urls: &[String], chat: &Roo
     let first_result = async {
         loop {
             let push = subscription.try_next().await?.context("the subscription has ended")?;
-            if matches!(push, Push::Log(items) if items.iter().any(is_result)) {
+            if matches!(push, Push::Items(items) if items.iter().any(is_result)) {
                 return Ok(());
             }
         }
@@ -100,12 +100,9 @@ impl User {
     /// Publishes an event for each script. Returns their ids, if they are acked.
     async fn ask(&self, room: &Room, scripts: impl IntoIterator<Item = Script>) -> Option<Vec<MessageId>> {
         let event = |script| Data::Json(json!({ "type": "ask", "request": script }).to_string().into());
-        let drafts: Vec<_> = scripts
-            .into_iter()
-            .map(|script| (MessageId::generate(), Draft::message(event(script))))
-            .collect();
-        let asks: Vec<MessageId> = drafts.iter().map(|(id, _)| *id).collect();
-        self.note(room.submit(drafts).await)?;
+        let drafts: Vec<_> = scripts.into_iter().map(|script| Draft::message(event(script))).collect();
+        let asks: Vec<MessageId> = drafts.iter().map(|draft| draft.id).collect();
+        self.note(room.publish(drafts).await)?;
         asks.iter().for_each(|ask| self.record(ChatEvent::Call(CallEvent::Acked { ask: *ask })));
         Some(asks)
     }
@@ -115,7 +112,7 @@ impl User {
         let (room, end) = (self.open(), Instant::now() + RESULT_LIMIT);
         let (mut log, mut next, mut open) = (Vec::new(), Offset::FIRST, BTreeSet::new());
         loop {
-            let page = room.read_log(From::Offset(next), 1_000).await?;
+            let page = room.history(From::Offset(next), 1_000).await?;
             for item in &page.items {
                 let decoded = decode(item).with_context(|| format!("an item is unknown: {item:?}"))?;
                 match &decoded {

@@ -168,7 +168,7 @@ pub(crate) async fn read_chat_room(
     let (handle, mut log, mut next) = (author.open(), Vec::new(), Offset::FIRST);
     loop {
         let began = recorder.now();
-        let page = handle.read_log(From::Offset(next), 1_000).await;
+        let page = handle.history(From::Offset(next), 1_000).await;
         let page = page.with_context(|| format!("cannot read {room} from {next}"))?;
         if page.items.is_empty() {
             return Ok(log);

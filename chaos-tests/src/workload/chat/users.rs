@@ -133,7 +133,7 @@ impl User {
         let Some(ok) = self.note(room.redact(target).await) else { return };
         self.record(ChatEvent::Redacted { target });
         if repeats {
-            self.note(room.submit(vec![(target, Draft::message(text_of(target)))]).await);
+            self.note(room.publish(vec![Draft::message(text_of(target)).with_id(target)]).await);
         }
         let (other, from) = (self.open(), From::Offset(offset));
         let last = ok.offsets[0].min(Offset(offset.get() + u64::from(RECENT)));
@@ -165,7 +165,7 @@ impl User {
         draft: impl FnOnce(Data) -> Draft,
     ) -> Option<PublishOk> {
         let began = self.recorder.now();
-        let result = room.submit(vec![(id, draft(text_of(id)))]).await;
+        let result = room.publish(vec![draft(text_of(id)).with_id(id)]).await;
         if result.as_ref().is_err_and(Error::is_missing_grant) {
             self.record(ChatEvent::Refused);
         }
@@ -177,7 +177,7 @@ impl User {
 
     async fn read(&self, room: &Room, from: From) -> Result<(), Error> {
         let began = self.recorder.now();
-        self.record_items(began, Path::Read, room.read_log(from, RECENT).await?.items);
+        self.record_items(began, Path::Read, room.history(from, RECENT).await?.items);
         Ok(())
     }
 
@@ -185,10 +185,10 @@ impl User {
     async fn follow(&self, room: &Room, from: From, last: Offset) -> Result<(), Error> {
         let node = room.connect().await?.node;
         let began = self.recorder.now();
-        let mut subscription = room.subscribe_log(from).await?;
+        let mut subscription = room.subscribe(from).await?;
         let path = if subscription.joined().owner == node { Path::Direct } else { Path::Relayed };
         while let Some(push) = subscription.try_next().await? {
-            let Push::Log(items) = push else { continue };
+            let Push::Items(items) = push else { continue };
             let is_done = items.last().is_some_and(|item| item.offset >= last);
             self.record_items(began, path, items);
             if is_done {

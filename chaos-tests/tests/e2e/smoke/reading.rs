@@ -23,8 +23,8 @@ fn text(text: &str) -> Data {
 }
 
 async fn submit(room: &Room, draft: Draft) -> MessageId {
-    let id = MessageId::generate();
-    room.submit(vec![(id, draft)]).await.unwrap();
+    let id = draft.id;
+    room.publish(vec![draft]).await.unwrap();
     id
 }
 
@@ -149,8 +149,8 @@ async fn reader_follows_another_device_a_failover_and_a_revocation() {
     ann.grant(&team, NewGrant::to(user.clone()).since(Since::Now)).await.unwrap();
     submit(&phone, Draft::message(text("own"))).await;
     let oldest = submit(&room, Draft::message(text("oldest"))).await;
-    let more_than_a_page = (0..60).map(|_| (MessageId::generate(), Draft::message(text("a"))));
-    room.submit(more_than_a_page.collect()).await.unwrap();
+    let more_than_a_page = (0..60).map(|_| Draft::message(text("a")));
+    room.publish(more_than_a_page.collect()).await.unwrap();
     let device = Scratch::new().unwrap();
     let timeline = Outbox::open(bob.clone(), device.path()).await.unwrap().timeline(&team);
     let all = PageQuery::newest().with_limit(100);

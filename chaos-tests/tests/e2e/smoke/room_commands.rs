@@ -3,8 +3,9 @@
 use chaos_tests::cluster::Cluster;
 use chaos_tests::scratch::Scratch;
 use futures::StreamExt;
+use roomkeeper_client::Notice;
+use roomkeeper_client::protocol::Rooms;
 use roomkeeper_client::types::{RoomName, UserId};
-use roomkeeper_client::{Notice, RoomQuery};
 use serde_json::{Value, json};
 
 use super::input::publish;
@@ -65,7 +66,7 @@ async fn member_is_invited_sees_edits_and_redactions_and_is_removed() {
 
     run(&cluster, "room revoke team bob").await;
     assert_eq!(notices.next().await.unwrap().unwrap(), Notice::Revoked(team.clone()));
-    assert_eq!(client.granted_rooms(&RoomQuery::default()).await.unwrap().rooms, []);
+    assert_eq!(client.rooms(&Rooms { granted: true, ..Rooms::default() }).await.unwrap().rooms, []);
     assert!(client.grants(&team).await.unwrap_err().is_missing_grant());
     let (code, said) = cluster.roomkeeper(&["room", "revoke", "team", "bob"]).await.unwrap();
     assert!(code != 0 && said.contains("bob has no grant in team"), "{said}");

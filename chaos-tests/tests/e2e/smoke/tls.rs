@@ -38,7 +38,7 @@ async fn everything_goes_over_tls_and_mistakes_are_explained() {
     }
 
     let stranger = ClientConfig::new([urls[0].clone()]);
-    let error = Client::new(stranger).unwrap().cluster_map_of(&urls[0]).await.unwrap_err().to_string();
+    let error = Client::new(stranger).unwrap().report_of(&urls[0], None).await.unwrap_err().to_string();
     assert!(error.contains("an authority that is not among"), "{error}");
     let plain = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}", plain.local_addr().unwrap());

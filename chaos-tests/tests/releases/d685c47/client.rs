@@ -8,10 +8,10 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use roomkeeper_client::protocol::{Data, From};
+use roomkeeper_client::protocol::{CreateOk, Data, From};
 use roomkeeper_client::types::{MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp, UserId};
 use roomkeeper_client::{
-    Badge, Badges, Client, ClientConfig, Creation, CurrentMessage, Delivery, Description, Download, Draft, Event, FileLinks, Hit,
+    Badge, Badges, Client, ClientConfig, CurrentMessage, Delivery, Description, Download, Draft, Event, FileLinks, Hit,
     Line, MessageLine, NewFile, NewGrant, NewRoom, Outbox, PageQuery, ReactionTotal, Search, SearchQuery, Summary, SummaryQuery, Timeline, message,
 };
 use tokio::time::timeout;
@@ -65,7 +65,7 @@ async fn shown(timeline: &Timeline) -> Done {
 
 async fn say(client: &Client, room: &RoomName, draft: Draft) -> Result<(), roomkeeper_client::Error> {
     let room = client.room(room.clone());
-    room.submit_pipelined(vec![(MessageId::generate(), draft)]).await?.await?;
+    room.publish_pipelined(vec![draft]).await?.await?;
     Ok(())
 }
 
@@ -74,7 +74,7 @@ async fn ask(bob: &Client, name: &RoomName) -> Done<MessageId> {
     let room = bob.room(name.clone());
     for is_repeated in [false, true] {
         let settings = NewRoom::with_members(["ann".parse()?]).with_meta(r#"{"title":"Lunch"}"#);
-        let Creation { existed, room: _, .. } = room.create_if_missing(settings).await?;
+        let CreateOk { existed, .. } = room.create_if_missing(settings).await?;
         assert_eq!(existed, is_repeated);
     }
     let question = MessageId::generate();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use roomkeeper_client::protocol::Item;
+use roomkeeper_client::LogItem;
 use roomkeeper_client::types::{MessageId, Offset};
 use serde::Serialize;
 
@@ -75,8 +75,8 @@ impl Comparer {
         Self { log, seen, latest: None, next: Offset::FIRST, differences: Differences::default() }
     }
 
-    fn take_item(&mut self, item: &Item) {
-        let Item { offset, id, .. } = item;
+    fn take_item(&mut self, item: &LogItem) {
+        let LogItem { offset, id, .. } = item;
         if *offset != self.next {
             self.differences.gaps += 1;
             let expected = self.next;
@@ -99,7 +99,7 @@ impl Comparer {
         self.differences
     }
 
-    fn take_line(&mut self, number: u32, item: &Item) {
+    fn take_line(&mut self, number: u32, item: &LogItem) {
         let differences = &mut self.differences;
         let (offset, shown) = (item.offset, number + 1);
         if line_of(&item.data).as_deref() != self.log.line(number) {
@@ -131,7 +131,7 @@ impl Comparer {
 }
 
 impl Reader for Comparer {
-    fn take(&mut self, items: &[Item]) {
+    fn take(&mut self, items: &[LogItem]) {
         items.iter().for_each(|item| self.take_item(item));
     }
 }
@@ -165,8 +165,8 @@ mod tests {
     }
 
     /// The log's lines as the room would have them, in that order at dense offsets.
-    fn items(log: &LogFile, numbers: &[u32]) -> Vec<Item> {
-        let item = |(offset, &number): (u64, &u32)| Item {
+    fn items(log: &LogFile, numbers: &[u32]) -> Vec<LogItem> {
+        let item = |(offset, &number): (u64, &u32)| roomkeeper_protocol::Item {
             offset: Offset(offset),
             epoch: Epoch(1),
             id: log.ids.id(number),
@@ -175,11 +175,12 @@ mod tests {
             sent: None,
             via: Via::Client,
             data: data(log.line(number).unwrap()),
+            attributes: None,
         };
-        (1..).zip(numbers).map(item).collect()
+        (1..).zip(numbers).map(item).map(LogItem::from).collect()
     }
 
-    fn compare(log: &Arc<LogFile>, items: &[Item]) -> Differences {
+    fn compare(log: &Arc<LogFile>, items: &[LogItem]) -> Differences {
         let mut comparer = Comparer::new(log);
         comparer.take(items);
         comparer.finish()

@@ -15,7 +15,8 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use roomkeeper_client::protocol::{Data, NewMessage};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::Data;
 use roomkeeper_client::types::{MessageId, RoomName, UserId};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -298,8 +299,8 @@ pub(super) fn line_of(data: &Data) -> Option<Cow<'_, [u8]>> {
 }
 
 /// The message of a room's line, counted from 0.
-pub(super) fn message(ids: Ids, number: u32, line: &[u8]) -> NewMessage {
-    NewMessage { id: ids.id(number), data: data(line), sent: None }
+pub(super) fn message(ids: Ids, number: u32, line: &[u8]) -> Draft {
+    Draft::message(data(line)).with_id(ids.id(number))
 }
 
 /// The ids of one room's messages: the same in every run against the same room, so that a second run stores

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Result, bail};
 use clap::Args;
-use roomkeeper_client::protocol::{Data, ErrorCode, NewMessage};
+use roomkeeper_client::protocol::{Data, ErrorCode};
 use roomkeeper_client::types::RoomName;
-use roomkeeper_client::{Error, Room, message};
+use roomkeeper_client::{Draft, Error, Room, message};
 use serde::Serialize;
 
 use super::publish::time_acks;
@@ -81,7 +81,7 @@ struct Clock {
 
 impl Clock {
     /// Starts an entry, or stops the one that runs.
-    fn event(&self) -> NewMessage {
+    fn event(&self) -> Draft {
         let at = self.events.fetch_add(1, Ordering::Relaxed);
         let (entry, kind) = (at / 2, if at.is_multiple_of(2) { "start" } else { "stop" });
         message(Data::Json(format!(r#"{{"type":"{kind}","entry":"{entry:06}","at":{at}}}"#).into()))
@@ -89,7 +89,7 @@ impl Clock {
 }
 
 /// An event of a time clock's entry "a".
-pub(super) fn entry(kind: &str, at: u128) -> NewMessage {
+pub(super) fn entry(kind: &str, at: u128) -> Draft {
     message(Data::Json(format!(r#"{{"type":"{kind}","entry":"a","at":{at}}}"#).into()))
 }
 

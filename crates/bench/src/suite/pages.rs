@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use roomkeeper_client::types::{MessageId, Timestamp};
-use roomkeeper_client::{Draft, PageQuery, Room};
+use roomkeeper_client::{PageQuery, Room};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -87,13 +87,13 @@ impl FilledRoom {
         let ids: Vec<_> = (0..messages).map(|_| MessageId::generate()).collect();
         let (threads, payload) = (ids.len() / MESSAGES_PER_THREAD, size.payload());
         let draft = |n: usize| {
-            let draft = Draft::message(payload.message().data);
+            let draft = payload.message().with_id(ids[n]);
             let is_reply = n >= threads && n.is_multiple_of(2);
-            (ids[n], if is_reply { draft.referring_to(ids[n / 2 % threads]) } else { draft })
+            if is_reply { draft.referring_to(ids[n / 2 % threads]) } else { draft }
         };
         let batch = BATCH.min(BATCH_BYTES / size.size as usize);
         for start in (0..ids.len()).step_by(batch) {
-            room.submit((start..ids.len().min(start + batch)).map(draft).collect()).await?;
+            room.publish((start..ids.len().min(start + batch)).map(draft).collect()).await?;
         }
         let times_ms = time_of(&room, ids[0]).await?..=time_of(&room, ids[ids.len() - 1]).await?;
         Ok(Self { room, ids, threads, times_ms })

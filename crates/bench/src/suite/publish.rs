@@ -5,7 +5,9 @@
 
 use anyhow::Result;
 use clap::Args;
-use roomkeeper_client::protocol::{NewMessage, RoomOptions};
+use roomkeeper_client::Draft;
+use roomkeeper_client::protocol::RoomOptions;
+use roomkeeper_client::types::RoomName;
 use roomkeeper_client::{Error, PublishTicket, Room};
 use serde::Serialize;
 use tokio::sync::mpsc;
@@ -65,7 +67,9 @@ pub(super) async fn run(target: Target, args: PublishArgs) -> Result<Outcome> {
     run_in_rooms(target, &common, (rooms, load.window as usize), async |bench| {
         if load.proofs {
             let options = RoomOptions { proofs: Some(true), ..RoomOptions::default() };
-            all(bench.names.iter().map(|name| bench.client.create_room(name, options, None))).await?;
+            let create =
+                async |name: &RoomName| bench.client.room(name.clone()).create_with(options.into()).await;
+            all(bench.names.iter().map(create)).await?;
         }
         let opened = bench.open(load.connections).await?;
         let (payload, window, span) = (load.size.payload(), load.window as usize, common.span());
@@ -153,7 +157,7 @@ pub(super) async fn time_acks(
     rooms: Vec<Room>,
     span: Span,
     rate: u32,
-    message: impl Fn(usize) -> NewMessage,
+    message: impl Fn(usize) -> Draft,
 ) -> Result<Vec<Times>> {
     let mut due = metronome(rate, span, WINDOW);
 

@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 use futures::StreamExt;
-use roomkeeper_client::protocol::{From, NewMessage};
+use roomkeeper_client::protocol::From;
 use roomkeeper_client::types::Offset;
-use roomkeeper_client::{Error, Event, Room, Subscription};
+use roomkeeper_client::{Draft, Error, Event, Room, Subscription};
 use tokio::time::Instant;
 
 use super::{Bench, WINDOW, all};
@@ -79,7 +79,7 @@ pub(super) async fn publish_at(
     room: &Room,
     rate: u32,
     span: Span,
-    mut messages: impl FnMut(Instant) -> Vec<NewMessage>,
+    mut messages: impl FnMut(Instant) -> Vec<Draft>,
 ) -> Result<(u64, Offset)> {
     let mut due = metronome(rate, span, WINDOW);
     let mut tickets = Vec::new();

@@ -48,7 +48,7 @@ impl Room {
     /// ```
     ///
     /// # Errors
-    /// As [`Client::upload`] and [`Room::submit`]. A second call with the same id and files continues where the first one stopped,
+    /// As [`Client::upload`] and [`Room::publish`]. A second call with the same id and files continues where the first one stopped,
     /// and stores the message only once, also if the files were opened again. To recognize a file, it reads it once before the upload.
     pub async fn publish_with_files(
         &self,
@@ -56,8 +56,9 @@ impl Room {
         draft: Draft,
         files: &mut [NewFile],
     ) -> Result<PublishOk, Error> {
+        let draft = draft.with_id(id);
         let provisional = draft.clone().with_files(attachments_of(files));
-        self.check_before_upload(id, &provisional).await?;
+        self.check_before_upload(provisional).await?;
         self.check_file_sizes(&attachments_of(files)).await?;
         for (index, file) in files.iter_mut().enumerate() {
             file.derive_id(id, index).await?;
@@ -69,7 +70,7 @@ impl Room {
             for file in &mut *files {
                 send_file(&self.client, self.name(), life, file).await?;
             }
-            match self.submit(vec![(id, draft.clone())]).await {
+            match self.publish(vec![draft.clone()]).await {
                 Err(error) if is_lost_upload(&error) && reuploads < REUPLOADS_MAX => reuploads += 1,
                 result => return result,
             }
@@ -81,7 +82,7 @@ impl Room {
     /// # Errors
     /// `too_large`, [`Error::Deadline`].
     pub async fn check_file_sizes(&self, files: &[Attachment]) -> Result<(), Error> {
-        let Some(max) = self.greeting().await?.limits.max_file_bytes else { return Ok(()) };
+        let Some(max) = self.connect().await?.limits.max_file_bytes else { return Ok(()) };
         let Some(Attachment { name, size, .. }) = files.iter().find(|file| file.size > max) else {
             return Ok(());
         };
@@ -97,11 +98,11 @@ impl Room {
     }
 
     /// Refuses a message that the server would refuse for its form, before any bytes are sent.
-    async fn check_before_upload(&self, id: MessageId, draft: &Draft) -> Result<(), Error> {
-        let hello = self.greeting().await?;
+    async fn check_before_upload(&self, draft: Draft) -> Result<(), Error> {
+        let hello = self.connect().await?;
         let publish = Publish {
             room: RoomRef::default(),
-            messages: vec![draft.clone().into_message(id, None)],
+            messages: vec![draft.into_message()],
             expect: None,
             hold_ms: None,
             timeout_ms: None,

@@ -13,6 +13,8 @@ use crate::{Draft, Error};
 impl Outbox {
     /// Sends drafts as a group, as [`Outbox::send_all`] does. An edit or redaction must be alone in its group.
     ///
+    /// The outbox orders messages by id, so it gives the drafts new ones, which [`Receipt::ids`] returns.
+    ///
     /// # Errors
     /// As [`Outbox::send_all`]; `bad_request`: a draft has files.
     pub fn submit(&self, room: &RoomName, drafts: Vec<Draft>) -> Result<Receipt, Error> {

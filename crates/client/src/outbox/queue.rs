@@ -214,8 +214,10 @@ impl Queue {
         together: bool,
         now: Timestamp,
     ) -> Arc<Group> {
-        let mut messages: Vec<_> =
-            drafts.into_iter().map(|draft| draft.into_message(self.new_id(now), Some(now))).collect();
+        let mut messages: Vec<_> = drafts
+            .into_iter()
+            .map(|draft| Draft { id: self.new_id(now), sent: Some(now), ..draft }.into_message())
+            .collect();
         messages.iter_mut().for_each(|message| self.part_indexes.assign(message));
         let (written, tried, ended) = (now, None, None);
         let group = Arc::new(Group {

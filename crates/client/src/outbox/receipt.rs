@@ -65,7 +65,7 @@ impl Receipt {
         // not store them.
         let group = self.group.lock().clone();
         let room = self.shared.open_room(self.generation, group.room.clone(), None, watch::Sender::default());
-        Ok(room.send(group.messages.clone(), Some(Offset::MAX), None).await?.await?.answers)
+        Ok(room.publish_expecting(group.messages.iter().map(Draft::of).collect(), Offset::MAX).await?.answers)
     }
 }
 

@@ -105,7 +105,7 @@ impl Sender<'_> {
 
     /// One publish, with what it needs before. An error leaves its result open, and its groups in the queue.
     async fn attempt(&self) -> Result<(), Error> {
-        let mut hello = match self.connection.greeting().await {
+        let mut hello = match self.connection.connect().await {
             Ok(hello) => hello,
             Err(error) => {
                 self.check_grant(&error).await;
@@ -287,7 +287,7 @@ impl Refusal {
     /// `None`: the result is open, or another attempt may succeed.
     fn of(error: &Error) -> Option<Self> {
         let error = match error {
-            Error::Server(error) if !(error.retry || error.code.is_retryable()) => error.clone().into(),
+            Error::Server(error) if !(error.retry || error.code.is_retryable()) => error.clone(),
             // The target of an edit or redaction.
             Error::Trimmed { first } => roomkeeper_protocol::Error {
                 first: first.map(Offset::get),

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::{Effect, Session};
 use crate::calls::Outgoing;
 use crate::feed::Feed;
-use crate::protocol::message::all;
+use crate::item::all;
 use crate::{Error, Event, SubscribeOptions};
 
 /// Heartbeats within which the server fills a hole: it looks at what it sent before the last one.
@@ -25,21 +25,13 @@ pub(super) struct Subscription<W> {
     /// Waits for the first join.
     pub(super) waiter: Option<(W, Instant)>,
     pub(super) joined: bool,
-    /// Whether items are delivered with their attributes.
-    wants_log: bool,
     /// Who is there, as far as the answers go that came so far.
     counting: Option<Vec<Member>>,
 }
 
 impl<W> Session<W> {
     /// A subscription; `waiter` gets the answer to its first join. `false` if it was refused at once.
-    pub(crate) fn subscribe(
-        &mut self,
-        options: SubscribeOptions,
-        wants_log: bool,
-        waiter: W,
-        deadline: Instant,
-    ) -> bool {
+    pub(crate) fn subscribe(&mut self, options: SubscribeOptions, waiter: W, deadline: Instant) -> bool {
         let refusal = match &self.failure {
             Some(failure) => Some(failure.clone()),
             None if self.subscription.is_some() => Some(Error::AlreadySubscribed),
@@ -52,7 +44,7 @@ impl<W> Session<W> {
         self.recovery.shared.lock().unread_restores.clear();
         let feed = Feed::new(options, self.settings.fill_holes);
         let waiter = Some((waiter, deadline));
-        self.subscription = Some(Subscription { feed, waiter, joined: false, wants_log, counting: None });
+        self.subscription = Some(Subscription { feed, waiter, joined: false, counting: None });
         if self.connected
             && let Some(join) = self.join()
         {
@@ -99,7 +91,7 @@ impl<W> Session<W> {
         self.heartbeats.start(now);
         self.effects.push_back(match subscription.waiter.take() {
             Some((waiter, _)) => Effect::Answer(waiter, Ok(roomkeeper_protocol::Reply::Join(ok))),
-            None => Effect::Event(Event::Reconnected(ok.into())),
+            None => Effect::Event(Event::Reconnected(ok)),
         });
         // What was read while the join was under way.
         self.grant();
@@ -142,8 +134,7 @@ impl<W> Session<W> {
         match subscription.feed.take(items, now) {
             Ok(items) => {
                 let (done, hole) = (subscription.feed.is_done(), subscription.feed.hole());
-                let wants_log = subscription.wants_log;
-                self.deliver(items, wants_log);
+                self.deliver(items);
                 self.effects.extend(hole.filter(|_| was_whole).map(Effect::Hole));
                 if done {
                     self.end_subscription(None);
@@ -154,12 +145,10 @@ impl<W> Session<W> {
     }
 
     /// Pushes that arrived together are one event: half of a delivery's cost is its way to the subscriber.
-    fn deliver(&mut self, items: Vec<Item>, wants_log: bool) {
+    fn deliver(&mut self, items: Vec<Item>) {
         match self.effects.back_mut() {
             Some(Effect::Event(Event::Items(last))) => last.extend(items.into_iter().map(Into::into)),
-            Some(Effect::Event(Event::Log(last))) => last.extend(items.into_iter().map(Into::into)),
             _ if items.is_empty() => {}
-            _ if wants_log => self.effects.push_back(Effect::Event(Event::Log(all(items)))),
             _ => self.effects.push_back(Effect::Event(Event::Items(all(items)))),
         }
     }

@@ -162,7 +162,7 @@ impl Follower {
     async fn follow(&mut self, room: &Room, backoff: &mut Backoff) -> Result<(), Error> {
         let options =
             SubscribeOptions { credit: Some(CREDIT), presence: Some(false), ..SubscribeOptions::default() };
-        let subscription = room.subscribe_log(options).await?;
+        let subscription = room.subscribe(options).await?;
         let joined = subscription.joined();
         if self.content.is_outdated || joined.life != self.content.life || joined.from > self.content.applied
         {
@@ -228,7 +228,7 @@ impl Follower {
 
     fn take(&mut self, room: &Room, event: Event, reader: &UserId) -> Result<(), Error> {
         match event {
-            Event::Log(items) => {
+            Event::Items(items) => {
                 items.into_iter().for_each(|item| self.content.apply(item, reader));
                 self.show();
             }

@@ -15,8 +15,8 @@ pub(super) async fn pass_thread(room: &Room, root: MessageId, end: Offset) -> Re
     if read >= end {
         return Ok(());
     }
-    let page = match room.read_log(current::From::Offset(read.next()), ITEMS_MAX).await {
-        Err(Error::Trimmed { .. }) => room.read_log(current::From::Beginning, ITEMS_MAX).await?,
+    let page = match room.history(current::From::Offset(read.next()), ITEMS_MAX).await {
+        Err(Error::Trimmed { .. }) => room.history(current::From::Beginning, ITEMS_MAX).await?,
         page => page?,
     };
     let reader = room.connect().await?.user;

@@ -36,7 +36,7 @@ async fn thread_reply_keeps_its_mentions_over_a_restart_and_commits_nothing() {
 
     let outbox = online(&cluster, folder.path()).await;
     timeout(PATIENCE, outbox.drained()).await.unwrap().unwrap();
-    let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
+    let log = open(&cluster, |_| {}).1.history(From::Beginning, 10).await.unwrap().items;
     let mentions = Some(Mentions { users: vec![user("bob")], all: false });
     let expected = Attributes::of_message(Some(root), false).mentioning(mentions).staying_in_thread(true);
     assert_eq!(log[1].attributes, expected);

@@ -55,14 +55,14 @@ pub(crate) fn on_disk(folder: &Path) -> String {
 }
 
 #[tokio::test]
-async fn log_has_the_attributes_that_items_withhold() {
+async fn history_and_subscription_show_edits_and_redactions() {
     let cluster = FakeCluster::start(1).await;
-    let (client, room) = open(&cluster, |_| {});
-    room.submit(vec![(id(1), Draft::message(text("a")).referring_to(id(9)).quiet())]).await.unwrap();
+    let (_, room) = open(&cluster, |_| {});
+    room.publish(vec![Draft::message(text("a")).with_id(id(1)).referring_to(id(9)).quiet()]).await.unwrap();
     room.edit(id(1), text("b")).await.unwrap();
     room.redact(id(1)).await.unwrap();
 
-    let log = room.read_log(From::Beginning, 10).await.unwrap().items;
+    let log = room.history(From::Beginning, 10).await.unwrap().items;
     let expected = [
         (Attributes::of_message(Some(id(9)), true), text("a")),
         (Attributes::of_target(ItemKind::Edit, id(1)), text("b")),
@@ -72,18 +72,11 @@ async fn log_has_the_attributes_that_items_withhold() {
         log.iter().map(|item| (item.attributes.clone(), item.data.clone())).collect::<Vec<_>>(),
         expected
     );
-    let mut subscription = room.subscribe_log(From::Beginning).await.unwrap();
-    assert_eq!(subscription.next().await.unwrap().unwrap(), Event::Log(log));
+    let mut subscription = room.subscribe(From::Beginning).await.unwrap();
+    assert_eq!(subscription.next().await.unwrap().unwrap(), Event::Items(log));
 
-    let mut subscription = client.room(room.name().clone()).subscribe(From::Beginning).await.unwrap();
-    let Event::Items(items) = subscription.next().await.unwrap().unwrap() else { panic!("no items") };
-    assert_eq!(
-        items.into_iter().map(|item| item.data).collect::<Vec<_>>(),
-        [text("a"), Data::Withheld, Data::Withheld]
-    );
-
-    let mixed = vec![(id(2), Draft::message(text("c"))), (id(3), Draft::redaction(id(1)))];
-    assert_eq!(room.submit(mixed).await.unwrap_err().code(), Some(ErrorCode::BadRequest));
+    let mixed = vec![Draft::message(text("c")), Draft::redaction(id(1))];
+    assert_eq!(room.publish(mixed).await.unwrap_err().code(), Some(ErrorCode::BadRequest));
 }
 
 #[tokio::test]
@@ -183,7 +176,7 @@ async fn changes_made_offline_show_at_once_and_are_sent_after_a_restart() {
     outbox.drained().await.unwrap();
     outbox.close().await.unwrap();
     assert!(!on_disk(folder.path()).contains("secret"), "no timeline was open");
-    let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
+    let log = open(&cluster, |_| {}).1.history(From::Beginning, 10).await.unwrap().items;
     let expected = [
         Attributes::of_target(ItemKind::Edit, ids[0]),
         Attributes::of_target(ItemKind::Redaction, ids[1]),

@@ -115,7 +115,7 @@ async fn publish_uploads_again_what_the_room_has_lost() {
             .await
             .unwrap();
         assert_eq!(cluster.files().requests, ["POST", "PATCH 0", "POST"].repeat(2));
-        let log = handle.read_log(From::Beginning, 10).await.unwrap().items;
+        let log = handle.history(From::Beginning, 10).await.unwrap().items;
         assert_eq!(log[0].files(), files.map(|file| file.attachment().clone()));
     }
 }

@@ -13,7 +13,6 @@ mod files;
 mod marks;
 mod outbox;
 mod reconnect;
-mod released;
 mod rest;
 mod streams;
 mod tokens;

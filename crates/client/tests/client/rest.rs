@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_client::protocol::{Data, ErrorCode, NewMessage, Placement, RoomOptions, Rooms};
-use roomkeeper_client::types::{MessageId, Offset, RoomName, Timestamp};
-use roomkeeper_client::{Client, ClientConfig, Description, Error, NewGrant, SearchQuery, TokenSource};
+use roomkeeper_client::protocol::{Data, ErrorCode, Rooms};
+use roomkeeper_client::types::{Offset, RoomName, Timestamp};
+use roomkeeper_client::{
+    Client, ClientConfig, Description, Draft, Error, NewGrant, SearchQuery, TokenSource,
+};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -100,70 +102,14 @@ fn room() -> RoomName {
     "general".parse().unwrap()
 }
 
-fn id() -> MessageId {
-    UUID.parse().unwrap()
-}
-
 #[tokio::test]
-async fn create_sends_its_options_and_placement() {
-    let life = r#"{"owner":2,"epoch":7,"life":"3-17-0"}"#;
-    let node = Node::start(&[(201, life)]).await;
-    let options = RoomOptions { retain_messages: Some(10), presence: Some(false), ..RoomOptions::default() };
-    let created =
-        node.client(|_| {}).create_room(&room(), options, Some(Placement::LeastLoaded)).await.unwrap();
-    assert_eq!((created.owner.0, created.epoch.0), (2, 7));
-    let body = r#"{"options":{"retain_messages":10,"presence":false},"placement":"least_loaded"}"#;
-    assert_eq!(node.asked(), [("PUT /v1/rooms/general".to_owned(), body.to_owned())]);
-}
-
-#[tokio::test]
-async fn commit_moves_and_reads_a_cursor() {
-    let node = Node::start(&[(200, r#"{"committed":12}"#)]).await;
-    let cursor = node.client(|_| {}).commit(&room(), "mailer".parse().unwrap(), Offset(12)).await.unwrap();
-    assert_eq!(cursor, Offset(12));
-    let body = r#"{"consumer":"mailer","offset":12}"#;
-    assert_eq!(node.asked(), [("POST /v1/rooms/general/cursors".to_owned(), body.to_owned())]);
-}
-
-#[tokio::test]
-async fn hold_is_published_confirmed_and_rolled_back() {
-    let held = r#"{"epoch":1,"offsets":[],"duplicates":[false],"held":true,"expires":99}"#;
-    let node = Node::start(&[(200, held), (200, r#"{"offsets":[5]}"#), (200, "{}")]).await;
-    let client = node.client(|_| {});
-    let message = NewMessage { id: id(), data: Data::json_string("x"), sent: None };
-    let ok = client.hold(&room(), vec![message], Duration::from_secs(60)).await.unwrap();
-    assert!(ok.held);
-    assert_eq!(client.confirm(&room(), vec![id()]).await.unwrap().offsets, [Offset(5)]);
-    client.rollback(&room(), vec![id()]).await.unwrap();
-    let ids = format!(r#"{{"ids":["{UUID}"]}}"#);
-    assert_eq!(
-        node.asked(),
-        [
-            (
-                "POST /v1/rooms/general/messages".to_owned(),
-                format!(r#"{{"messages":[{{"id":"{UUID}","data":"x"}}],"hold_ms":60000}}"#)
-            ),
-            ("POST /v1/rooms/general/confirm".to_owned(), ids.clone()),
-            ("POST /v1/rooms/general/rollback".to_owned(), ids)
-        ]
-    );
-}
-
-#[tokio::test]
-async fn members_are_read() {
-    let node = Node::start(&[(200, r#"{"members":[{"user":"ann","device":"phone","since":5}]}"#)]).await;
-    let members = node.client(|_| {}).presence(&room()).await.unwrap();
-    assert_eq!((members[0].user.as_str(), members[0].device.as_deref()), ("ann", Some("phone")));
-    assert_eq!(node.asked()[0].0, "GET /v1/rooms/general/presence");
-}
-
-#[tokio::test]
-async fn members_that_come_in_parts_are_read_to_the_end() {
-    let first = r#"{"members":[{"user":"ann","since":5}],"next":"ann\nphone"}"#;
-    let node = Node::start(&[(200, first), (200, r#"{"members":[{"user":"bob","since":5}]}"#)]).await;
-    let members = node.client(|_| {}).presence(&room()).await.unwrap();
-    assert_eq!(members.iter().map(|member| member.user.as_str()).collect::<Vec<_>>(), ["ann", "bob"]);
-    assert_eq!(node.asked()[1].0, "GET /v1/rooms/general/presence?after=ann%0Aphone");
+async fn list_sends_each_part_of_its_query() {
+    let node = Node::start(&[(200, r#"{"rooms":[],"incomplete":true}"#)]).await;
+    let consumer = Some("read".parse().unwrap());
+    let query =
+        Rooms { limit: Some(5), granted: true, consumer, last: true, partial: true, ..Rooms::default() };
+    assert!(node.client(|_| {}).rooms(&query).await.unwrap().is_incomplete);
+    assert_eq!(node.asked()[0].0, "GET /v1/rooms?limit=5&granted=true&consumer=read&last=true&partial=true");
 }
 
 #[tokio::test]
@@ -193,11 +139,13 @@ async fn user_and_token_go_with_every_request() {
 #[tokio::test]
 async fn path_of_the_url_is_kept_and_a_node_that_redirects_is_asked_to_relay() {
     for prefix in ["/rk", "/rk/"] {
-        let node = Node::start(&[(307, "{}"), (200, r#"{"committed":1}"#)]).await;
+        let node =
+            Node::start(&[(307, "{}"), (200, r#"{"epoch":1,"offsets":[1],"duplicates":[false]}"#)]).await;
         let client = node.client(|config| config.urls[0].push_str(prefix));
-        client.commit(&room(), "mailer".parse().unwrap(), Offset(1)).await.unwrap();
-        let body = r#"{"consumer":"mailer","offset":1}"#;
-        let asked = |query| (format!("POST /rk/v1/rooms/general/cursors{query}"), body.to_owned());
+        let draft = Draft::message(Data::json_string("x")).with_id(UUID.parse().unwrap());
+        client.publish(&room(), vec![draft]).await.unwrap();
+        let body = format!(r#"{{"messages":[{{"id":"{UUID}","data":"x"}}]}}"#);
+        let asked = |query| (format!("POST /rk/v1/rooms/general/messages{query}"), body.clone());
         assert_eq!(node.asked(), [asked(""), asked("?route=proxy")]);
     }
 }
@@ -216,7 +164,7 @@ async fn request_whose_fresh_token_is_refused_is_repeated_with_the_next_one() {
 #[tokio::test]
 async fn answer_that_is_something_else_is_unreadable() {
     let node = Node::start(&[(200, "<html>")]).await;
-    let error = node.client(|_| {}).commit(&room(), "mailer".parse().unwrap(), Offset(1)).await.unwrap_err();
+    let error = node.client(|_| {}).publish(&room(), messages(1)).await.unwrap_err();
     assert!(matches!(error, Error::Unreadable { .. }), "{error}");
 }
 

@@ -39,7 +39,7 @@ async fn stream_written_offline_keeps_its_steps_and_a_withdrawn_one_leaves_nothi
     assert!(files.contains(r#""format":3"#) && !files.contains("secret"), "{files}");
 
     online(&cluster, folder.path()).await.drained().await.unwrap();
-    let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
+    let log = open(&cluster, |_| {}).1.history(From::Beginning, 10).await.unwrap().items;
     let steps: Vec<_> = log.into_iter().map(|item| item.attributes).collect();
     assert_eq!(steps, [step(StreamStep::Open, None), step(StreamStep::End, Some(kept))]);
 }

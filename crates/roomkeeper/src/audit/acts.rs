@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 use futures::StreamExt;
-use roomkeeper_client::protocol::{ErrorCode, From, Item};
+use roomkeeper_client::protocol::{ErrorCode, From};
 use roomkeeper_client::types::RoomName;
-use roomkeeper_client::{Event, Room};
+use roomkeeper_client::{Event, LogItem, Room};
 use roomkeeper_owner::audit::{Act, AuditEvent, AuditRecord, LeftOut};
 
 use crate::cli::trouble::FINE;
@@ -73,7 +73,7 @@ async fn follow(room: &Room, from: From, json: bool) -> Result<()> {
     Ok(())
 }
 
-fn show(items: &[Item], json: bool) -> Result<()> {
+fn show(items: &[LogItem], json: bool) -> Result<()> {
     for item in items {
         let data = item.data.bytes();
         match serde_json::from_slice::<AuditRecord>(data) {

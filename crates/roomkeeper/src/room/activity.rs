@@ -52,7 +52,7 @@ pub(super) async fn show(client: &Client, activity: &Activity, args: &TopArgs, j
 
 /// `None` unless the token can list the room, and the room has presence.
 async fn members(client: &Client, room: &str) -> Option<u64> {
-    let query = Rooms { prefix: Some(room.to_owned()), after: None, limit: Some(1), page: None };
+    let query = Rooms { prefix: Some(room.to_owned()), limit: Some(1), ..Rooms::default() };
     let page = client.rooms(&query).await.ok()?;
     page.rooms.into_iter().find(|listed| listed.room.as_str() == room)?.members
 }

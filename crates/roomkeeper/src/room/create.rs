@@ -75,6 +75,7 @@ impl From<OptionArgs> for RoomOptions {
             presence: args.no_presence.then_some(false),
             max_members: args.max_members,
             proofs: args.proofs.then_some(true),
+            access: None,
         }
     }
 }
@@ -117,21 +118,20 @@ pub(super) async fn create(client: &Client, args: CreateArgs, json: bool) -> Res
     settings.meta = meta;
     settings.receipts = receipts;
     let handle = client.room(room.clone());
-    let (ok, existed) = if if_missing {
-        let creation = unless_outage(&handle, handle.create_if_missing(settings)).await?;
-        (creation.room, creation.existed)
+    let ok = if if_missing {
+        unless_outage(&handle, handle.create_if_missing(settings)).await?
     } else {
-        (unless_outage(&handle, handle.create_with(settings)).await?, false)
+        unless_outage(&handle, handle.create_with(settings)).await?
     };
     if json {
         let mut object =
             json!({ "room": room, "owner": ok.owner, "epoch": ok.epoch, "life": ok.life.to_string() });
-        if existed {
+        if ok.existed {
             object["existed"] = true.into();
         }
         return print::json(&object);
     }
-    let outcome = if existed { "exists, and is unchanged" } else { "created" };
+    let outcome = if ok.existed { "exists, and is unchanged" } else { "created" };
     println!("{room} {outcome}; its owner is {}, epoch {}", ok.owner, ok.epoch.get());
     Ok(())
 }

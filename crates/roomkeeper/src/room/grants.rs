@@ -2,9 +2,9 @@
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use roomkeeper_client::protocol::RoomSummary;
-use roomkeeper_client::types::{Action, Actions, Offset, RoomName, Since, UserId};
-use roomkeeper_client::{Client, Grant, GrantedRoom, NewGrant, RoomQuery};
+use roomkeeper_client::protocol::Rooms;
+use roomkeeper_client::types::{Action, Actions, Offset, ReadMark, RoomName, Since, UserId};
+use roomkeeper_client::{Client, Grant, ListedRoom, NewGrant};
 use serde_json::json;
 
 use super::PAGE;
@@ -76,13 +76,14 @@ pub(super) async fn grants(client: &Client, room: &RoomName, json: bool) -> Resu
 
 pub(super) async fn list(client: &Client, prefix: Option<String>, limit: usize, json: bool) -> Result<()> {
     let mut table = print::table(["ROOM", ">UNREAD", "ACTIONS", "LAST MESSAGE"]);
-    let (mut query, mut listed) = (RoomQuery::default(), 0);
-    query.prefix = prefix;
+    let consumer = Some(ReadMark::Room.consumer());
+    let mut query = Rooms { prefix, granted: true, consumer, last: true, ..Rooms::default() };
+    let mut listed = 0;
     while listed < limit {
         query.limit = Some(u32::try_from(limit - listed).unwrap_or(PAGE).min(PAGE));
-        let page = client.granted_rooms(&query).await?;
+        let page = client.rooms(&query).await?;
         listed += page.rooms.len();
-        for GrantedRoom { summary: RoomSummary { room, .. }, actions, unread, last, .. } in page.rooms {
+        for ListedRoom { room, actions, unread, last, .. } in page.rooms {
             if json {
                 let last = last.as_ref().map_or_else(|| "null".to_owned(), item_json);
                 println!(
@@ -95,10 +96,10 @@ pub(super) async fn list(client: &Client, prefix: Option<String>, limit: usize, 
             } else {
                 let last = last.map_or(String::new(), |last| format!("<{}> {:.60}", last.from, text(&last)));
                 let unread = unread.map_or("-".to_owned(), print::number);
-                table.add_row([room.to_string(), unread, names(actions), last]);
+                table.add_row([room.to_string(), unread, actions.map_or_default(names), last]);
             }
         }
-        query.after = page.next;
+        query.after = page.next.map(String::from);
         if query.after.is_none() {
             break;
         }

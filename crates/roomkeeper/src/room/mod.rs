@@ -27,7 +27,7 @@ use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
 use roomkeeper_client::protocol::{RoomOptions, Rooms};
 use roomkeeper_client::types::{Access, ConsumerId, Offset, RoomName, UserId};
-use roomkeeper_client::{Client, LocalCopy, RoomDetails, RoomInfo};
+use roomkeeper_client::{Client, LocalCopy, RoomInfo};
 use serde_json::json;
 
 use self::conversation::{meta_json, title};
@@ -218,7 +218,7 @@ async fn list(client: &Client, prefix: Option<String>, limit: usize, json: bool)
     let mut listed = 0;
     while listed < limit {
         let left = u32::try_from(limit - listed).unwrap_or(PAGE).min(PAGE);
-        let query = Rooms { prefix: prefix.clone(), after, limit: Some(left), page: None };
+        let query = Rooms { prefix: prefix.clone(), after, limit: Some(left), ..Rooms::default() };
         let page = client.rooms(&query).await?;
         listed += page.rooms.len();
         for room in page.rooms {
@@ -258,7 +258,8 @@ fn show_rooms(table: &print::Table, listed: usize, has_more: bool) {
 }
 
 async fn show(client: &Client, room: &RoomName, json: bool) -> Result<()> {
-    let RoomDetails { info, access, meta, receipts, .. } = client.room_details(room).await?;
+    let info = client.room_info(room).await?;
+    let (access, meta, receipts) = (info.options.access.unwrap_or_default(), &info.meta, info.receipts);
     let map = client.cluster_map().await?;
     let copies = map.nodes.iter().map(|node| async {
         // A node that does not answer has no copy to show; `status` is about nodes.
@@ -284,7 +285,7 @@ async fn show(client: &Client, room: &RoomName, json: bool) -> Result<()> {
     if let Some(title) = title(meta.as_deref()) {
         println!("title     {title}");
     }
-    if let Some(meta) = &meta {
+    if let Some(meta) = meta {
         println!("meta      {}", meta_json(meta));
     }
     if receipts {

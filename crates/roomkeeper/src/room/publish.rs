@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::Args;
-use roomkeeper_client::protocol::{Data, ErrorCode, From, Limits, NewMessage};
+use roomkeeper_client::protocol::{Data, ErrorCode, From, Limits};
 use roomkeeper_client::types::{MessageId, Offset, RoomName, UserId};
 use roomkeeper_client::{Client, Draft, Room, message};
 use serde::de::IgnoredAny;
@@ -148,7 +148,7 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
         (Some(text), None) => {
             let draft = audience.address(Draft::message(data_of(&text, args.data)?));
             let ok = if args.files.is_empty() {
-                unless_outage(&room, room.submit(alone(draft))).await?
+                unless_outage(&room, room.publish(vec![draft])).await?
             } else {
                 publish_files(&room, draft, &args.files, args.original).await?
             };
@@ -164,8 +164,8 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
 }
 
 /// One message per line. Stops reading as soon as they do not fit into one publish.
-async fn read_hold(room: &Room, is_json: bool) -> Result<Vec<NewMessage>> {
-    let Limits { max_batch, max_frame, .. } = room.connect().await?.limits;
+async fn read_hold(room: &Room, is_json: bool) -> Result<Vec<Draft>> {
+    let Limits { max_batch, max_frame, .. } = room.connect().await?.limits.requests;
     let mut lines = Stdin::open();
     let mut messages = Vec::new();
     let mut bytes = 0;
@@ -187,7 +187,7 @@ async fn publish_lines(client: &Client, room: &Room, audience: &Audience, is_jso
         loop {
             let sent = match next_data(&mut lines, is_json).await {
                 Ok(Some((number, data))) => {
-                    let ticket = room.submit_pipelined(alone(audience.address(Draft::message(data)))).await;
+                    let ticket = room.publish_pipelined(vec![audience.address(Draft::message(data))]).await;
                     ticket.map(|ticket| (number, ticket)).with_context(|| place(number))
                 }
                 Ok(None) => break,
@@ -221,20 +221,20 @@ async fn publish_stream(room: &Room, audience: &Audience, is_json: bool) -> Resu
     let mut lines = Stdin::open();
     let first = next_data(&mut lines, is_json).await?;
     let (number, data) = first.context("there is nothing to stream: standard input has no line")?;
-    let id = MessageId::generate();
-    let opening = room.submit(vec![(id, audience.address(Draft::stream(data)))]);
-    let ok = unless_outage(room, opening).await.with_context(|| place(number))?;
+    let opening = audience.address(Draft::stream(data));
+    let id = opening.id;
+    let ok = unless_outage(room, room.publish(vec![opening])).await.with_context(|| place(number))?;
     show_stored(&ok.offsets, &ok.answers);
     let rest = async {
         let mut parts = 0;
         while let Some((number, data)) = next_part(&mut lines, is_json).await? {
-            unless_outage(room, room.submit(alone(Draft::part(id, data).at_part_index(parts))))
+            unless_outage(room, room.publish(vec![Draft::part(id, data).at_part_index(parts)]))
                 .await
                 .with_context(|| place(number))?;
             parts += 1;
         }
         let nothing = data_of(if is_json { "null" } else { "" }, is_json)?;
-        unless_outage(room, room.submit(alone(Draft::end(id, nothing).at_part_index(parts)))).await?;
+        unless_outage(room, room.publish(vec![Draft::end(id, nothing).at_part_index(parts)])).await?;
         anyhow::Ok(())
     };
     rest.await.context("the stream is unfinished")
@@ -246,10 +246,6 @@ async fn next_part(lines: &mut Stdin, is_json: bool) -> Result<Option<(usize, Da
         return next_data(lines, is_json).await;
     }
     Ok(lines.next().await?.map(|(number, line)| (number, Data::json_string(&format!("\n{line}")))))
-}
-
-fn alone(draft: Draft) -> Vec<(MessageId, Draft)> {
-    vec![(MessageId::generate(), draft)]
 }
 
 /// The id of the message that an argument names by offset or id.
@@ -264,7 +260,7 @@ pub(super) async fn find_id(room: &Room, argument: &str, name: &str) -> Result<M
     }
 }
 
-async fn hold(room: &Room, messages: Vec<NewMessage>, time: Duration) -> Result<()> {
+async fn hold(room: &Room, messages: Vec<Draft>, time: Duration) -> Result<()> {
     if messages.is_empty() {
         bail!("there is nothing to hold: standard input has no line");
     }

@@ -5,7 +5,7 @@ use std::io::Write;
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use futures::StreamExt;
-use roomkeeper_client::protocol::{self, Data, Item, Member};
+use roomkeeper_client::protocol::{self, Data, Member};
 use roomkeeper_client::types::{ConsumerId, ItemKind, Offset, RoomName, StreamStep, Timestamp};
 use roomkeeper_client::{Client, Event, LogItem, Presence, SubscribeOptions};
 use serde_json::{Value, json};
@@ -73,12 +73,12 @@ impl TailArgs {
 /// Prints messages to standard output, and what else happens to standard error; as JSON all to standard output.
 pub(super) async fn tail(client: &Client, args: TailArgs, json: bool) -> Result<()> {
     let room = client.room(args.room.clone());
-    let mut subscription = room.subscribe_log(args.options()).await?;
+    let mut subscription = room.subscribe(args.options()).await?;
     let mut left = args.count.unwrap_or(u64::MAX);
     while left > 0 {
         let Some(event) = subscription.next().await else { break };
         let event = event?;
-        let Event::Log(items) = event else {
+        let Event::Items(items) = event else {
             if json {
                 event_json(&event).map_or(Ok(()), print)?;
             } else {
@@ -197,7 +197,7 @@ fn event_lines(event: &Event) -> Vec<String> {
         Event::Signal { from, data } => vec![format!("signal of {from}: {}", data_text(data))],
         Event::Held { items, expires } => {
             let until = time(*expires);
-            let line = |item: &Item| {
+            let line = |item: &LogItem| {
                 format!("held until {until}: {} <{}> {}", item.id, item.from, data_text(&item.data))
             };
             items.iter().map(line).collect()
@@ -233,7 +233,7 @@ fn event_json(event: &Event) -> Option<String> {
             return Some(format!(r#"{{"signal":{signal}}}"#));
         }
         Event::Held { items, expires } => {
-            let items: Vec<String> = items.iter().map(|item| item_json(&item.clone().into())).collect();
+            let items: Vec<String> = items.iter().map(item_json).collect();
             return Some(format!(
                 r#"{{"held":{{"expires":{},"items":[{}]}}}}"#,
                 json!(expires),

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use roomkeeper_client::Client;
-use roomkeeper_client::protocol::{ErrorCode, From, RoomSummary, Rooms};
+use roomkeeper_client::protocol::{ErrorCode, From, Rooms};
 use roomkeeper_client::types::{Offset, RoomName, UserId};
+use roomkeeper_client::{Client, ListedRoom};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
@@ -66,7 +66,7 @@ async fn compare_lists(client: &Client, args: TopArgs, json: bool) -> Result<()>
     users.truncate(args.limit);
     let rooms: Vec<_> = rooms.into_iter().map(|(room, messages)| (room, messages as f64 / seconds)).collect();
     if json {
-        let room = |(room, rate): &(RoomSummary, f64)| json!({ "room": room.room, "messages_per_second": rate, "members": room.members, "owner": room.owner });
+        let room = |(room, rate): &(ListedRoom, f64)| json!({ "room": room.room, "messages_per_second": rate, "members": room.members, "owner": room.owner });
         let user = |(user, rate): &(UserId, f64)| json!({ "user": user, "messages_per_second": rate });
         let (rooms, users): (Vec<_>, Vec<_>) =
             (rooms.iter().map(room).collect(), users.iter().map(user).collect());
@@ -76,7 +76,7 @@ async fn compare_lists(client: &Client, args: TopArgs, json: bool) -> Result<()>
     Ok(())
 }
 
-fn show(rooms: &[(RoomSummary, f64)], users: &[(UserId, f64)], seconds: f64) {
+fn show(rooms: &[(ListedRoom, f64)], users: &[(UserId, f64)], seconds: f64) {
     if rooms.is_empty() {
         println!("No room that you can see stored a message in {seconds:.1} s");
         return;
@@ -97,11 +97,12 @@ fn show(rooms: &[(RoomSummary, f64)], users: &[(UserId, f64)], seconds: f64) {
     println!("Users' rates are estimated from the newest messages of the rooms above");
 }
 
-async fn list(client: &Client, prefix: Option<&String>) -> Result<Vec<RoomSummary>> {
+async fn list(client: &Client, prefix: Option<&String>) -> Result<Vec<ListedRoom>> {
     let (mut rooms, mut after) = (Vec::new(), None);
     loop {
-        let page =
-            client.rooms(&Rooms { prefix: prefix.cloned(), after, limit: Some(PAGE), page: None }).await?;
+        let page = client
+            .rooms(&Rooms { prefix: prefix.cloned(), after, limit: Some(PAGE), ..Rooms::default() })
+            .await?;
         rooms.extend(page.rooms);
         ensure!(rooms.len() <= ROOMS_MAX, "there are more than {ROOMS_MAX} rooms: select some with --prefix");
         after = page.next.map(String::from);
@@ -112,9 +113,9 @@ async fn list(client: &Client, prefix: Option<&String>) -> Result<Vec<RoomSummar
 }
 
 /// The rooms that stored the most messages between two lists, each with that number.
-fn busiest(before: &[RoomSummary], after: Vec<RoomSummary>, limit: usize) -> Vec<(RoomSummary, u64)> {
+fn busiest(before: &[ListedRoom], after: Vec<ListedRoom>, limit: usize) -> Vec<(ListedRoom, u64)> {
     let next_before: HashMap<_, _> = before.iter().map(|room| (room.life, room.next)).collect();
-    let with_count = |room: RoomSummary| {
+    let with_count = |room: ListedRoom| {
         let before = next_before.get(&room.life).unwrap_or(&Offset::FIRST);
         let stored = room.next.get().saturating_sub(before.get());
         (stored > 0).then_some((room, stored))
@@ -140,9 +141,9 @@ mod tests {
 
     use super::*;
 
-    fn room(name: &str, index: u64, next: u64) -> RoomSummary {
+    fn room(name: &str, index: u64, next: u64) -> ListedRoom {
         let (room, life) = (name.parse().unwrap(), LifeId { shard: ShardId(0), index, ordinal: 0 });
-        RoomSummary {
+        let summary = roomkeeper_protocol::RoomSummary {
             room,
             life,
             owner: None,
@@ -151,7 +152,12 @@ mod tests {
             next: Offset(next),
             members: None,
             items: Vec::new(),
-        }
+            actions: None,
+            unread: None,
+            last: None,
+            retain_ms: None,
+        };
+        summary.into()
     }
 
     #[test]

@@ -193,7 +193,7 @@ pub(crate) async fn upload(
         drop(failed.try_send(error));
         io::Error::other("the input failed")
     });
-    let imported = client.import_room_with_grants(room, export, replace, grants).await;
+    let imported = client.import_room(room, export, replace, grants).await;
     if imported.as_ref().is_ok_and(|imported| !imported.kept_removals) {
         eprintln!(
             "A node runs an earlier release, so this undoes later revocations, redactions and erasures in the room: repeat them."

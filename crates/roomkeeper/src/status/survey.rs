@@ -91,9 +91,9 @@ async fn ask_once(connect: &ConnectArgs) -> Result<Vec<View>, Error> {
         ..connect.config()
     })?;
     let urls = &client.config().urls;
-    let maps = join_all(urls.iter().map(|url| client.cluster_map_of(url))).await;
+    let reports = join_all(urls.iter().map(|url| client.report_of(url, None))).await;
     let named: Vec<_> =
-        urls.iter().zip(maps).filter_map(|(url, map)| Some((url.as_str(), map.ok()?))).collect();
+        urls.iter().zip(reports).filter_map(|(url, report)| Some((url.as_str(), report.ok()?.map))).collect();
     let first = displaced_cluster(&named).cloned().unwrap_or(first);
     let cluster = first.cluster;
     let entry = named.iter().find(|(_, map)| map.cluster == cluster).map(|(url, _)| *url);
@@ -189,7 +189,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
     let stranger = client.with_token(None);
     let url = &node.url;
     let (report, ready, for_stranger) =
-        join3(client.report_of(url, None), client.ready(url), stranger.cluster_map_of(url)).await;
+        join3(client.report_of(url, None), client.ready(url), stranger.report_of(url, None)).await;
     let version = report.as_ref().ok().and_then(|report| report.version.clone());
     let transfers = report.as_ref().map(|report| report.transfers.clone()).unwrap_or_default();
     let moves = report.as_ref().map(|report| report.moves.clone()).unwrap_or_default();
@@ -236,7 +236,7 @@ fn reason(error: &Error) -> String {
         Error::Unreachable { reason, .. } => reason.to_string(),
         Error::Refused { message, status, .. } if message.is_empty() => format!("HTTP {status}"),
         Error::Refused { message, .. } => message.clone(),
-        Error::Server(error) => roomkeeper_protocol::Error::from(error.clone()).message,
+        Error::Server(error) => error.message.clone(),
         other => other.to_string(),
     }
 }

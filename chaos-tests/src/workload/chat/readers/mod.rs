@@ -220,7 +220,7 @@ impl Readers {
         for member in members() {
             self.grant(&author.room, member).await?;
         }
-        let head = author.open().read_log(From::Last(1), 1).await?.next;
+        let head = author.open().history(From::Last(1), 1).await?.next;
         let committed = Offset(head.get().saturating_sub(FINAL_UNREAD_ITEMS));
         for (name, _) in members() {
             let member = user(&self.recorder, &self.urls, name, &author.room)?;

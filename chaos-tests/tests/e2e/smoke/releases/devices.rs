@@ -63,7 +63,7 @@ impl Device {
     /// Gives the node the room that the device has cached.
     async fn import(&self, room: &RoomName) -> Done {
         let export = stream::iter([Ok(fs::read(self.path("export.jsonl"))?.into())]);
-        self.client("ann")?.import_room_with_grants(room, export, true, Some(GrantSource::Saved)).await?;
+        self.client("ann")?.import_room(room, export, true, Some(GrantSource::Saved)).await?;
         Ok(())
     }
 }

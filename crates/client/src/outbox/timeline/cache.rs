@@ -14,8 +14,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Retention;
 use crate::LogItem;
+use crate::item::all;
 use crate::outbox::{Identity, KnownLife, Shared};
-use crate::protocol::message::all;
 
 /// Messages kept of each room, the newest ones.
 pub(super) const KEPT: usize = 1_000;

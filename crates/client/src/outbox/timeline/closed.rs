@@ -116,7 +116,7 @@ impl ClosedRooms<'_> {
         let open =
             |life| self.outbox.open_room(generation, room.clone(), Some(life), watch::Sender::default());
         let former = open(life.id);
-        self.outbox.greeted(generation, &former.greeting().await?)?;
+        self.outbox.greeted(generation, &former.connect().await?)?;
         if about.is_read_unsent
             && let Err(error) = former.commit(read_position(), about.read).await
         {
@@ -138,7 +138,7 @@ impl ClosedRooms<'_> {
         let mut next = start;
         let mut items = Vec::new();
         while next.get() - start.get() <= CATCH_UP_MAX {
-            let page = match room.read_log(From::Offset(next), PAGE).await {
+            let page = match room.history(From::Offset(next), PAGE).await {
                 Err(error) if error.is_missing_grant() => {
                     // The grant may lack only `history`. Committing 0 changes nothing, and needs `subscribe`.
                     room.commit(read_position(), Offset(0)).await?;

@@ -161,7 +161,7 @@ impl Inner {
 
     /// Joins the room and takes in what it sends. Returns why that has ended.
     async fn subscribe(&self, room: &Room, generation: u64, backoff: &mut Backoff) -> Error {
-        let hello = match room.greeting().await {
+        let hello = match room.connect().await {
             Ok(hello) => hello,
             Err(error) => return error,
         };
@@ -194,7 +194,7 @@ impl Inner {
             presence: Some(false),
             ..SubscribeOptions::default()
         };
-        let newest = || room.subscribe_log(options(From::Last(PAGE.into())));
+        let newest = || room.subscribe(options(From::Last(PAGE.into())));
         let resume = {
             let state = self.state.lock();
             state
@@ -204,7 +204,7 @@ impl Inner {
         };
         let subscription = match resume {
             None => newest().await?,
-            Some(next) => match room.subscribe_log(options(From::Offset(next))).await {
+            Some(next) => match room.subscribe(options(From::Offset(next))).await {
                 Ok(subscription) => subscription,
                 Err(Error::Trimmed { .. }) => newest().await?,
                 Err(error) if error.code() == Some(ErrorCode::BadRequest) => {
@@ -279,7 +279,7 @@ impl Inner {
             }
             let Some(event) = subscription.next().await else { break };
             match event {
-                Ok(Event::Log(items)) => self.take(items),
+                Ok(Event::Items(items)) => self.take(items),
                 Ok(Event::Reconnected(ok)) => {
                     if let Err(error) = self.joined(room, &ok) {
                         return error;

@@ -111,7 +111,7 @@ impl Inner {
 async fn read_range(room: &Room, mut from: Offset, last: Offset) -> Result<Vec<LogItem>, Error> {
     let mut items = Vec::new();
     while from <= last {
-        let page = room.read_log(From::Range(from, last), READ_MAX).await?;
+        let page = room.history(From::Range(from, last), READ_MAX).await?;
         if page.items.is_empty() {
             break;
         }

@@ -203,7 +203,7 @@ impl Story {
     }
 
     fn subscribe(&mut self, options: impl Into<SubscribeOptions>, waiter: u32) {
-        self.session.subscribe(options.into(), false, waiter, self.now + Duration::from_secs(30));
+        self.session.subscribe(options.into(), waiter, self.now + Duration::from_secs(30));
     }
 
     /// What goes out now, as text, with the ids it goes under.
@@ -316,9 +316,6 @@ impl Story {
                 Effect::Answer(who, Ok(_)) => Told::Joined(who),
                 Effect::Answer(who, Err(error)) => Told::Failed(who, short(&error)),
                 Effect::Event(Event::Items(items)) => {
-                    Told::Items(items.iter().map(|item| item.offset.0).collect())
-                }
-                Effect::Event(Event::Log(items)) => {
                     Told::Items(items.iter().map(|item| item.offset.0).collect())
                 }
                 Effect::Event(Event::Presence(presence)) => Told::Presence(names(&presence)),

@@ -17,11 +17,10 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::{Mutex, MutexGuard};
-use roomkeeper_client::protocol::NewMessage;
 use roomkeeper_client::types::{
     Attributes, ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, Timestamp, UserId, Via,
 };
-use roomkeeper_client::{Client, ClientConfig, Room};
+use roomkeeper_client::{Client, ClientConfig, Draft, Room};
 use roomkeeper_protocol::{Codec, Data, Error, ErrorCode, Hello, Item, OwnerHint, Push};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{broadcast, watch};
@@ -420,8 +419,8 @@ pub(crate) fn id(n: u32) -> MessageId {
     MessageId(id)
 }
 
-pub(crate) fn messages(n: u32) -> Vec<NewMessage> {
-    vec![NewMessage { id: id(n), data: Data::json_string(&format!("message {n}")), sent: None }]
+pub(crate) fn messages(n: u32) -> Vec<Draft> {
+    vec![Draft::message(Data::json_string(&format!("message {n}"))).with_id(id(n))]
 }
 
 pub(crate) fn room() -> RoomName {
