@@ -25,7 +25,7 @@
 //! [`Room::subscribe`] has an example of a consumer with a durable cursor, [`TokenSource`] of tokens.
 //!
 //! What must not get lost goes through an [`Outbox`]: messages are on disk before they are sent, and are delivered once and in
-//! order, also after days without a network. A [`Timeline`] is a room as an application shows it, with its unsent messages.
+//! order, also after days without a network. [`Outbox::window`] shows a chat with its unsent messages, and a [`Timeline`] a room's log.
 //!
 //! [`Room::page`] reads messages as people see them: the newest, around a message, at a time or of a thread. A [`Window`] keeps them
 //! current, and [`Client::inbox`] the list of a user's rooms. [`Draft::stream`] begins a message that grows.
@@ -45,12 +45,14 @@
 
 // `session` is the protocol's state, without a socket or a clock. `feed` is a subscription's state: its credit, its position (`resume`)
 // and the room's presence (`roster`). `driver` is the task that owns a socket and performs the session's effects. `dial` opens sockets
-// and follows redirects, and `silence` detects servers that have stopped answering. `outbox` and its timelines are built on rooms.
+// and follows redirects, and `silence` detects servers that have stopped answering. `outbox` and `copy` are built on rooms, and
+// `timeline` and `window` are views of a copy.
 
 mod calls;
 mod client;
 mod connection;
 mod conversation;
+mod copy;
 mod dial;
 mod driver;
 mod error;
@@ -80,6 +82,7 @@ mod session;
 mod silence;
 mod subscription;
 mod summary;
+mod timeline;
 mod token;
 mod transfer;
 mod view;
@@ -88,6 +91,7 @@ mod window;
 pub use client::{Client, ClientConfig, Counts, Metrics, Route};
 pub use connection::{Connection, ConnectionState};
 pub use conversation::{Badges, Description};
+pub use copy::{Gap, GapReason, Restored, TimelineStatus};
 pub use error::Error;
 pub use files::{Download, FileLinks, NewFile};
 pub use grants::{NewGrant, NewRoom, Notice};
@@ -98,10 +102,6 @@ pub use model::{
     ClusterMap, GapKind, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry,
     ReplicaLag, RoomInfo, ShardEntry, ShardMove, ShardUsage, Survival, SurvivalGap,
 };
-pub use outbox::timeline::{
-    Entry, Gap, GapReason, Line, Message, MessageLine, Restored, Timeline, TimelineSnapshot, TimelineStatus,
-    TimelineView,
-};
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
 pub use page::{CurrentMessage, MessagePage, PageQuery};
 pub use proofs::Proven;
@@ -111,6 +111,7 @@ pub use room::{PublishTicket, Room};
 pub use search::{Hit, Search, SearchQuery};
 pub use subscription::{Event, Presence, SubscribeOptions, Subscription};
 pub use summary::{Summary, SummaryQuery, SummarySnapshot};
+pub use timeline::{Entry, Line, Message, MessageLine, Timeline, TimelineSnapshot, TimelineView};
 pub use token::TokenSource;
 pub use transfer::{GrantSource, Imported};
 pub use view::{ViewSnapshot, ViewStatus};

@@ -214,9 +214,10 @@ impl Room {
         self.handle.watch_summary(None, query.into_args().map(Bytes::from)).await
     }
 
-    /// The summaries for a subscriber: without `last`, and new items alone cause none.
+    /// The summaries for a subscriber: without `last`, and new items alone cause none. Each trim causes one.
     pub(crate) async fn watch_as_joined(&self) -> Result<BoxStream<'static, Summary>, Error> {
-        let snapshots = self.handle.watch_summary(None, Some(r#"{"joined":true}"#.into())).await?;
+        let snapshots =
+            self.handle.watch_summary(None, Some(r#"{"joined":true,"trims":true}"#.into())).await?;
         // The subscription reports a revocation or deletion.
         Ok(snapshots.filter_map(|snapshot| std::future::ready(snapshot.summary)).boxed())
     }
@@ -226,7 +227,7 @@ impl Room {
     /// # Errors
     /// As [`Room::commit`].
     pub async fn mark_read(&self, offset: Offset) -> Result<Offset, Error> {
-        self.commit(crate::outbox::timeline::read_position(), offset).await
+        self.commit(crate::copy::read_position(), offset).await
     }
 
     /// Marks the replies to `root` as read, up to this offset. A thread has its own read position, so the room's stays. Open windows

@@ -55,9 +55,12 @@ async fn windows_equal_fresh_pages_after_each_change() {
 
     let mut roots = PageQuery::at(Timestamp(0));
     roots.only = Some(Only::Roots);
+    let device = Scratch::new().unwrap();
+    let outbox = Outbox::open(client.clone(), device.path()).await.unwrap();
     let mut windows = Vec::new();
     for query in [PageQuery::newest(), PageQuery::newest().in_thread(root), roots] {
         windows.push((client.window(&name, query).await.unwrap(), query));
+        windows.push((outbox.window(&name, query), query));
     }
     let compare = async || {
         for (window, query) in &windows {
@@ -74,7 +77,7 @@ async fn windows_equal_fresh_pages_after_each_change() {
     let stream = change(Draft::stream(text("a")).referring_to(root)).await;
     change(Draft::part(stream, text("b"))).await;
     change(Draft::end(stream, text("c"))).await;
-    let shown = windows[1].0.snapshots().borrow().root.clone().unwrap();
+    let shown = windows[2].0.snapshots().borrow().root.clone().unwrap();
     assert_eq!((&shown.item.data, shown.replies, shown.reactions), (&text("edited"), 1, 1));
 
     let middle = client.window(&name, PageQuery::around(root).with_limit(1)).await.unwrap();
@@ -99,8 +102,6 @@ async fn windows_equal_fresh_pages_after_each_change() {
         Some(ErrorCode::NotFound)
     );
 
-    let device = Scratch::new().unwrap();
-    let outbox = Outbox::open(client.clone(), device.path()).await.unwrap();
     outbox.disconnect();
     let orphan = outbox.submit(&name, vec![Draft::part(stream, text("d"))]).unwrap();
     let neighbour = outbox.send(&name, text("sent with it")).unwrap();
@@ -120,6 +121,8 @@ async fn windows_equal_fresh_pages_after_each_change() {
     outbox.retry(part).unwrap().unwrap().await.unwrap();
     let late = submit(Draft::part(stream, text("e")));
     assert_eq!(late.await.unwrap_err().code(), Some(ErrorCode::Gone), "the retry took the end along");
+    assert!(outbox.view().messages.iter().all(|refused| outbox.discard(refused.id)));
+    compare().await;
 }
 
 async fn both_count(inbox: &Receiver<Inbox>, timeline: &Timeline, room: &RoomName, unread: u64) {

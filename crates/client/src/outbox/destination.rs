@@ -6,7 +6,7 @@ use roomkeeper_types::{Access, LifeId};
 
 use super::Shared;
 use super::known_life::KnownLife;
-use super::timeline::{recall_life, remember_life};
+use crate::copy::{recall_life, remember_life};
 use crate::{Error, Room};
 
 /// A room, as one sender's connection reaches it.
@@ -16,7 +16,7 @@ pub(super) struct Destination<'a> {
     room: &'a Room,
     /// The life that had the name when the sender last asked.
     current: Mutex<Option<KnownLife>>,
-    /// The life for messages that were written without a timeline.
+    /// The life for messages that were written while the room was closed.
     implied: Mutex<Option<KnownLife>>,
 }
 

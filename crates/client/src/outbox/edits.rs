@@ -30,7 +30,7 @@ impl Outbox {
         self.shared().send(room, drafts, Kind::New)
     }
 
-    /// Gives one of the user's messages new content. Timelines show it at once.
+    /// Gives one of the user's messages new content. Timelines and windows show it at once.
     ///
     /// An untried message is changed in the outbox. If it is alone in its group, no edit is sent, and the receipt gets the message's
     /// result. A refused message is changed for [`Outbox::retry`], and the receipt has no offset.
@@ -43,7 +43,7 @@ impl Outbox {
         self.submit(room, vec![Draft::edit(target, data)])
     }
 
-    /// Removes the content of a message and of its edits and parts. Timelines hide it at once.
+    /// Removes the content of a message and of its edits and parts. Timelines and windows hide it at once.
     ///
     /// Its untried edits and parts are discarded, even if the server then refuses the redaction. Their receipts fail with
     /// [`Error::Discarded`].

@@ -153,7 +153,7 @@ impl State {
 }
 
 impl Shared {
-    /// Counts the changes of user. A connection, and a timeline's content, belong to one generation.
+    /// Counts the changes of user. A connection, and a copy's content, belong to one generation.
     pub(crate) fn generation(&self) -> watch::Receiver<u64> {
         self.generation.subscribe()
     }
@@ -246,8 +246,8 @@ impl Shared {
         state.revision += 1;
         self.to_write.notify_one();
         self.changes.send_replace(());
-        for live in state.timelines.values().filter_map(Weak::upgrade) {
-            live.changed();
+        for copy in state.copies.values().filter_map(Weak::upgrade) {
+            copy.changed();
         }
         drop(state);
         self.resume();

@@ -3,7 +3,7 @@
 //! ```text
 //! lock           locked while an outbox is open; empty
 //! outbox.jsonl   one line for each write
-//! history/       copies of what the server has, which may be deleted at any time (see `timeline`)
+//! history/       copies of what the server has, which may be deleted at any time (see `copy`)
 //!
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
 //! JSON  = {"format": 1 to 4, "users"?: {"first", "last"}} in the first line, then [change, …]

@@ -1,4 +1,4 @@
-//! The life that a timeline shows, or that a message is meant for. Commands name it, so they never create a room.
+//! The life that a copy follows, or that a message is meant for. Commands name it, so they never create a room.
 
 use roomkeeper_types::{Access, Life, LifeId, Offset};
 use serde::{Deserialize, Serialize};
@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KnownLife {
     #[serde(rename = "life")]
-    pub(super) id: LifeId,
+    pub(crate) id: LifeId,
     /// `None` from copies of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) details: Option<Box<Life>>,
+    pub(crate) details: Option<Box<Life>>,
     /// Whether an unrelated room of the same name may take its place.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) accepts_successor: bool,
+    pub(crate) accepts_successor: bool,
 }
 
 impl From<LifeId> for KnownLife {
@@ -28,23 +28,23 @@ impl From<Life> for KnownLife {
 }
 
 impl KnownLife {
-    pub(super) fn or_successor(self) -> Self {
+    pub(crate) fn or_successor(self) -> Self {
         Self { accepts_successor: true, ..self }
     }
 
     /// Whether the room is known to have this access.
-    pub(super) fn has(&self, access: Access) -> bool {
+    pub(crate) fn has(&self, access: Access) -> bool {
         self.details.as_ref().is_some_and(|life| life.access == access)
     }
 
     /// The first offset at which `current` may differ from this life. `None`: they are unrelated.
-    pub(super) fn fork_of(&self, current: &Self) -> Option<Offset> {
+    pub(crate) fn fork_of(&self, current: &Self) -> Option<Offset> {
         let current = current.details.as_ref()?;
         self.details.as_ref().map_or_else(|| current.shares_with(self.id), |own| current.continues(own))
     }
 
     /// Whether a message for this life may go to `current`. A message that may be private never goes to an open successor.
-    pub(super) fn leads_to(&self, current: &Self) -> bool {
+    pub(crate) fn leads_to(&self, current: &Self) -> bool {
         let is_disclosure = !self.has(Access::Token) && current.has(Access::Token);
         self.fork_of(current).is_some() || (self.accepts_successor && !is_disclosure)
     }

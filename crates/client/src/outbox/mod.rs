@@ -17,7 +17,6 @@ mod queue;
 mod receipt;
 mod sender;
 mod shared;
-pub(crate) mod timeline;
 mod view;
 mod writer;
 
@@ -25,23 +24,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use parking_lot::Mutex;
 use roomkeeper_protocol::{Data, ErrorCode};
-use roomkeeper_types::{MessageId, RoomName, Timestamp};
-use tokio::sync::{Notify, Semaphore, watch};
+use roomkeeper_types::{LifeId, MessageId, RoomName, Timestamp};
 
+use crate::copy::{RoomCopy, expire_copies, follow_closed_rooms};
 use crate::{Client, Draft, Error};
 pub(crate) use identity::Identity;
 pub use journal::StorageError;
-use known_life::KnownLife;
+pub(crate) use known_life::KnownLife;
 use queue::{Ended, Queue, life_of};
 pub use receipt::Receipt;
-use shared::{CLOSED, Kind, Mode, Shared, State};
-use timeline::{Live, Timeline};
+use shared::{CLOSED, Kind, State};
+pub(crate) use shared::{Mode, Shared};
 pub use view::{Delivery, OutboxView, Unsent};
-
-/// Rooms whose messages are sent at the same time; each has a connection. The others wait for their turn.
-const SENDERS_MAX: usize = 32;
 
 /// Sends messages, whatever happens to the network, the cluster or this process. Cheap to clone.
 ///
@@ -112,29 +107,22 @@ impl Outbox {
         };
         state.reported.add(&state.queue);
         state.identify(client.config()).await;
-        let shared = Arc::new(Shared {
-            client,
-            folder,
-            keeps_expired,
-            state: Mutex::new(state),
-            changes: watch::Sender::default(),
-            written: watch::Sender::default(),
-            mode: watch::Sender::new(Mode::Online),
-            generation: watch::Sender::default(),
-            to_write: Notify::new(),
-            turns: Semaphore::new(SENDERS_MAX),
-            copies: Arc::default(),
-        });
+        let shared = Shared::new(client, Some(folder), keeps_expired, state);
         if !keeps_expired {
             shared.state.lock().followed += 1;
-            tokio::spawn(timeline::expire_copies(shared.clone()));
+            tokio::spawn(expire_copies(shared.clone()));
         }
         shared.state.lock().followed += 1;
-        tokio::spawn(timeline::follow_closed_rooms(shared.clone()));
+        tokio::spawn(follow_closed_rooms(shared.clone()));
         tokio::spawn(writer::run(shared.clone(), found.journal));
         shared.to_write.notify_one();
         shared.resume();
         Ok(Self(Arc::new(Handle(shared))))
+    }
+
+    /// An outbox that sends and stores nothing. It only hosts the copy behind a client's window.
+    pub(crate) fn without_folder(client: Client) -> Self {
+        Self(Arc::new(Handle(Shared::new(client, None, true, State::default()))))
     }
 
     /// Sends a message: now, or as soon as there is a connection.
@@ -171,7 +159,7 @@ impl Outbox {
     /// gets a new id takes its unsent parts along. A part takes the other failed parts of its stream along, and the receipt is that of the last.
     ///
     /// They go to the room that has the name now, and never bring a deleted room back. A private room's messages go to an open successor
-    /// only after [`Timeline::rejoin`].
+    /// only after [`Timeline::rejoin`](crate::Timeline::rejoin).
     ///
     /// # Errors
     /// As [`Outbox::send_all`].
@@ -181,7 +169,7 @@ impl Outbox {
         let groups = state.queue.together(id);
         let Some(first) = groups.first().filter(|group| group.ended.is_some()) else { return Ok(None) };
         let former = life_of(&groups).cloned().map(KnownLife::or_successor);
-        let shown = state.timeline(&first.room).and_then(|live| live.life_for_retry(former.as_ref()));
+        let shown = state.copy(&first.room).and_then(|copy| copy.life_for_retry(former.as_ref()));
         let life = shown.map(KnownLife::or_successor).or(former);
         if let [earlier @ .., last] = &state.queue.failed_parts(&groups)[..] {
             for part in earlier.chunks(1) {
@@ -229,19 +217,17 @@ impl Outbox {
         self.shared().discard(id)
     }
 
-    /// A room as an application shows it, also offline: the newest messages and the unsent ones. The same one for every call
-    /// while it is in use.
-    #[must_use]
-    pub fn timeline(&self, room: &RoomName) -> Timeline {
+    /// The room's copy: the same one for every call while it is in use. A new one joins only the life `expected`, or else the cached one.
+    pub(crate) fn copy(&self, room: &RoomName, expected: Option<LifeId>) -> Arc<RoomCopy> {
         let mut state = self.shared().state.lock();
-        state.timelines.retain(|_, live| live.strong_count() > 0);
-        if let Some(live) = state.timeline(room) {
-            return Timeline::new(self.clone(), live);
+        state.copies.retain(|_, copy| copy.strong_count() > 0);
+        if let Some(copy) = state.copy(room) {
+            return copy;
         }
         state.followed += 1;
-        let live = Live::start(self.shared().clone(), room.clone());
-        state.timelines.insert(room.clone(), Arc::downgrade(&live));
-        Timeline::new(self.clone(), live)
+        let copy = RoomCopy::start(self.shared().clone(), room.clone(), expected);
+        state.copies.insert(room.clone(), Arc::downgrade(&copy));
+        copy
     }
 
     /// Closes all connections until [`Outbox::connect`]. Messages are queued.
@@ -260,7 +246,7 @@ impl Outbox {
 }
 
 /// This machine's time.
-fn now() -> Timestamp {
+pub(crate) fn now() -> Timestamp {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Timestamp(u64::try_from(since.as_millis()).unwrap_or_default())
 }

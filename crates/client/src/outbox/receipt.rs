@@ -162,8 +162,8 @@ impl Shared {
         }
         state.trouble.remove(&room);
         let is_own = state.identity.user.as_ref() == Some(user);
-        if let Some(live) = state.timeline(&room).filter(|_| is_own) {
-            live.stored(items);
+        if let Some(copy) = state.copy(&room).filter(|_| is_own) {
+            copy.stored(items);
         }
         self.changed(&mut state, &room);
     }
@@ -185,8 +185,8 @@ impl Shared {
         if own.is_empty() {
             return;
         }
-        if let Some(live) = state.timeline(room) {
-            live.stored(own);
+        if let Some(copy) = state.copy(room) {
+            copy.stored(own);
         }
         self.changed(&mut state, room);
     }

@@ -11,8 +11,8 @@ use tokio::time::{sleep, timeout};
 
 use super::destination::Destination;
 use super::queue::{Ended, Group, life_of, user_of};
-use super::timeline::delete_copy;
 use super::{Mode, Shared, by_server_clock, now};
+use crate::copy::delete_copy;
 use crate::retry::BACKOFF;
 use crate::{Error, Room};
 
@@ -132,7 +132,7 @@ impl Sender<'_> {
             return Ok(());
         }
         if let Some(target) = groups[0].target_of(ItemKind::Redaction) {
-            // There may be no timeline that applies it. Before the publish, so that a crash leaves nothing behind.
+            // There may be no follower that applies it. Before the publish, so that a crash leaves nothing behind.
             delete_copy(self.shared, self.generation, self.room, Some(target)).await;
         }
         // The next attempt has to know of this one, whatever happens to this process.
@@ -212,7 +212,7 @@ impl Sender<'_> {
         Ok(())
     }
 
-    /// Without a grant, no copy of the room stays. A timeline that may still read the room writes a new one.
+    /// Without a grant, no copy of the room stays. A follower that may still read the room writes a new one.
     async fn check_grant(&self, error: &Error) {
         if error.is_missing_grant() {
             delete_copy(self.shared, self.generation, self.room, None).await;

@@ -1,4 +1,4 @@
-//! The state that an outbox shares with its tasks and timelines. Adds and discards groups, and wakes the tasks after a change.
+//! The state that an outbox shares with its tasks and the copies of rooms. Adds and discards groups, and wakes the tasks after a change.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -14,17 +14,19 @@ use super::drain::Reported;
 use super::identity::{Identity, Users};
 use super::queue::{Group, Queue};
 use super::receipt::{Receipt, Waiter};
-use super::timeline::Live;
 use super::{StorageError, now, sender};
+use crate::copy::RoomCopy;
 use crate::{Client, Draft, Error};
 
 /// Unsent messages are in memory too. With this many bytes of them `send` refuses more.
 const BYTES_MAX: usize = 256 << 20;
+/// Rooms whose messages are sent at the same time; each has a connection. The others wait for their turn.
+const SENDERS_MAX: usize = 32;
 
 /// How messages are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// In the life of the room that its timeline shows.
+    /// In the life of the room that its copy follows.
     New,
     /// Like `New`, but in one batch with the messages that still wait for the room: all are stored, or none.
     Together,
@@ -40,12 +42,12 @@ pub(crate) enum Mode {
 /// The revision that is written when the folder is closed.
 pub(super) const CLOSED: u64 = u64::MAX;
 
-/// What the outbox, its tasks and its timelines have in common.
+/// What the outbox, its tasks and the copies of rooms have in common.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) client: Client,
-    pub(super) folder: PathBuf,
-    pub(super) keeps_expired: bool,
+    folder: Option<PathBuf>,
+    pub(crate) keeps_expired: bool,
     pub(super) state: Mutex<State>,
     pub(super) changes: watch::Sender<()>,
     /// The last revision that the writer has seen to: it is on disk, or `failure` says why not.
@@ -56,7 +58,7 @@ pub(crate) struct Shared {
     pub(super) to_write: Notify,
     pub(super) turns: Semaphore,
     /// Held from taking a copy of a room until it is written, so that an older copy never replaces a newer one.
-    pub(super) copies: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) cache_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Debug, Default)]
@@ -73,7 +75,7 @@ pub(super) struct State {
     pub(super) reported: Reported,
     /// Why a room's last attempt failed.
     pub(super) trouble: HashMap<RoomName, Error>,
-    pub(super) timelines: HashMap<RoomName, Weak<Live>>,
+    pub(super) copies: HashMap<RoomName, Weak<RoomCopy>>,
     /// Running tasks that write copies of rooms.
     pub(super) followed: usize,
     /// The current user.
@@ -94,13 +96,34 @@ impl State {
         self.senders.is_empty() && self.followed == 0
     }
 
-    /// The room's timeline, while the application holds one.
-    pub(super) fn timeline(&self, room: &RoomName) -> Option<Arc<Live>> {
-        self.timelines.get(room)?.upgrade()
+    /// The room's copy, while the application holds a view of it.
+    pub(super) fn copy(&self, room: &RoomName) -> Option<Arc<RoomCopy>> {
+        self.copies.get(room)?.upgrade()
     }
 }
 
 impl Shared {
+    pub(super) fn new(
+        client: Client,
+        folder: Option<PathBuf>,
+        keeps_expired: bool,
+        state: State,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            client,
+            folder,
+            keeps_expired,
+            state: Mutex::new(state),
+            changes: watch::Sender::default(),
+            written: watch::Sender::default(),
+            mode: watch::Sender::new(Mode::Online),
+            generation: watch::Sender::default(),
+            to_write: Notify::new(),
+            turns: Semaphore::new(SENDERS_MAX),
+            cache_lock: Arc::default(),
+        })
+    }
+
     pub(super) fn send(
         self: &Arc<Self>,
         room: &RoomName,
@@ -123,7 +146,7 @@ impl Shared {
         }
         let author = state.author(self.client.config());
         let together = kind == Kind::Together;
-        let life = state.timeline(room).and_then(|live| live.life());
+        let life = state.copy(room).and_then(|copy| copy.life());
         let group = state.queue.add(room.clone(), drafts, author, life, together, now());
         Ok(self.queued(state, group))
     }
@@ -146,8 +169,13 @@ impl Shared {
         true
     }
 
-    /// A timeline's task has ended.
-    pub(crate) fn timeline_ended(&self) {
+    /// Whether a timeline or a window shows the room.
+    pub(crate) fn is_followed(&self, room: &RoomName) -> bool {
+        self.state.lock().copy(room).is_some()
+    }
+
+    /// A task that writes copies of rooms has ended.
+    pub(crate) fn task_ended(&self) {
         self.state.lock().followed -= 1;
         // The writer may be waiting for the last task.
         self.to_write.notify_one();
@@ -164,8 +192,8 @@ impl Shared {
     /// Tells those who show a room's unsent messages.
     pub(super) fn tell(&self, state: &State, room: &RoomName) {
         self.changes.send_replace(());
-        if let Some(live) = state.timeline(room) {
-            live.changed();
+        if let Some(copy) = state.copy(room) {
+            copy.changed();
         }
     }
 
@@ -222,7 +250,7 @@ impl Shared {
     }
 
     /// Where copies of rooms are kept.
-    pub(crate) fn history(&self) -> PathBuf {
-        self.folder.join("history")
+    pub(crate) fn history(&self) -> Option<PathBuf> {
+        Some(self.folder.as_ref()?.join("history"))
     }
 }

@@ -1,4 +1,4 @@
-//! Shows the unsent messages to the application and to timelines.
+//! Shows the unsent messages to the application and to the copies of rooms.
 
 use std::sync::Arc;
 
@@ -51,6 +51,13 @@ pub enum Delivery {
     /// The server may have stored it, so long ago that it cannot tell. Sending it again could store it twice, so that somebody
     /// has to choose between [`Outbox::retry`] and [`Outbox::discard`].
     Uncertain,
+}
+
+impl Delivery {
+    /// Whether the message waits for the application's decision.
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self, Self::Refused(_) | Self::Uncertain)
+    }
 }
 
 impl Outbox {

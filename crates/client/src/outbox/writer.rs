@@ -27,7 +27,8 @@ pub(super) async fn run(shared: Arc<Shared>, mut journal: Journal) {
         let (revision, result);
         (journal, revision, result) = write(&shared, journal).await;
         if matches!(result, Err(StorageError::Full { .. }))
-            && tokio::fs::remove_dir_all(shared.history()).await.is_ok()
+            && let Some(history) = shared.history()
+            && tokio::fs::remove_dir_all(history).await.is_ok()
         {
             // Copies of rooms have made place.
             shared.to_write.notify_one();

@@ -1,6 +1,6 @@
 //! The messages of a window, and what the room's items do to them.
 //!
-//! Pages may be ahead of the subscription, so each message remembers which items it reflects. An item whose effect only the server
+//! Pages may be ahead of the copy, so each message remembers which items it reflects. An item whose effect only the server
 //! knows, such as the redaction of a reply, marks the content as outdated. If only the counts of one message are in doubt, that
 //! message is read again.
 
@@ -14,6 +14,7 @@ use roomkeeper_types::{
 
 use super::WindowSnapshot;
 use super::totals::{lists_all_reactions, totals_of};
+use crate::copy::Retention;
 use crate::{CurrentMessage, LogItem, MessagePage, PageQuery};
 
 pub(super) const MESSAGES_MAX: usize = 1_000;
@@ -21,14 +22,14 @@ pub(super) const MESSAGES_MAX: usize = 1_000;
 const REACTIONS_MAX: usize = 100;
 const UNREAD_REPLIES_MAX: u64 = 100;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Entry {
     message: Arc<CurrentMessage>,
     /// The message was loaded with the effects of all items below this offset.
     head: Offset,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Content {
     query: PageQuery,
     pub(super) life: LifeId,
@@ -43,6 +44,8 @@ pub(super) struct Content {
     pub(super) applied: Offset,
     /// Whether it must be loaded again.
     pub(super) is_outdated: bool,
+    /// Whether it is outdated because it may lack whole items.
+    pub(super) is_behind: bool,
     /// The messages that must be read again.
     pub(super) doubted: BTreeSet<MessageId>,
 }
@@ -65,6 +68,7 @@ impl Content {
             head,
             applied: head,
             is_outdated: false,
+            is_behind: false,
             doubted: BTreeSet::new(),
         }
     }
@@ -87,7 +91,24 @@ impl Content {
         snapshot.root = self.root.as_ref().map(|entry| entry.message.clone());
         snapshot.has_older = self.previous.is_some();
         snapshot.has_newer = self.next < self.head;
-        snapshot.last_offset = Offset(self.next.get().saturating_sub(1));
+        snapshot.end = Some((self.life, Offset(self.next.get().saturating_sub(1))));
+    }
+
+    pub(super) fn fall_behind(&mut self) {
+        (self.is_behind, self.is_outdated) = (true, true);
+    }
+
+    /// Keeps `older` messages below `start`, and `newer` ones from there on. `None`: the content begins after `start`.
+    pub(super) fn around(mut self, start: Offset, older: usize, newer: usize) -> Option<Self> {
+        if self.previous >= Some(start) {
+            return None;
+        }
+        let middle = self.entries.partition_point(|entry| entry.message.item.offset < start);
+        self.truncate(middle + newer);
+        if let Some(dropped) = self.entries.drain(..middle.saturating_sub(older)).next_back() {
+            self.previous = Some(dropped.message.item.offset);
+        }
+        Some(self)
     }
 
     /// The adjoining page; `None` at that end of the room.
@@ -139,9 +160,13 @@ impl Content {
         }
         self.previous = page.previous;
         entries_of(page).rev().for_each(|entry| self.entries.push_front(entry));
-        if let Some(dropped) = self.entries.get(MESSAGES_MAX) {
+        self.truncate(MESSAGES_MAX);
+    }
+
+    fn truncate(&mut self, count: usize) {
+        if let Some(dropped) = self.entries.get(count) {
             self.next = dropped.message.item.offset;
-            self.entries.truncate(MESSAGES_MAX);
+            self.entries.truncate(count);
         }
     }
 
@@ -152,20 +177,28 @@ impl Content {
         }
     }
 
-    /// Drops the messages below this offset.
-    pub(super) fn trim(&mut self, first: Offset) {
+    /// Drops the messages below this offset. Returns whether another reply may have to stand in for the start of a thread.
+    pub(super) fn trim(&mut self, first: Offset) -> bool {
         let leads_to_thread = |Entry { message, .. }: &Entry| {
             message.replies > 0 || message.item.attributes.reference.is_some()
         };
         let mut dropped = self.entries.iter().take_while(|entry| entry.message.item.offset < first);
-        // Another reply may stand in for the thread's start now.
-        self.is_outdated |= self.hides_replies() && dropped.any(leads_to_thread);
+        let has_cut_thread = self.hides_replies() && dropped.any(leads_to_thread);
         self.entries.retain(|entry| entry.message.item.offset >= first);
         self.root.take_if(|entry| entry.message.item.offset < first);
         self.previous.take_if(|previous| *previous < first);
+        has_cut_thread
     }
 
-    /// Applies the next item of this user's subscription.
+    /// Drops the messages that have expired. They may be older than all that the copy has.
+    pub(super) fn expire(&mut self, retention: Retention) {
+        let items = self.root.iter().chain(&self.entries).map(|entry| &entry.message.item);
+        if let Some(last) = items.take_while(|item| retention.has_expired(item)).last() {
+            self.trim(last.offset.next());
+        }
+    }
+
+    /// Applies the next item of the room's log.
     pub(super) fn apply(&mut self, item: LogItem, reader: &UserId) {
         if item.offset < self.applied {
             return;
@@ -184,6 +217,11 @@ impl Content {
             }
             _ => {}
         }
+        if self.is_missing_root(&item) {
+            self.root = Some(Entry { message: Arc::new(new_message(item.clone())), head: self.applied });
+            // No reply is older than its root.
+            self.previous = None;
+        }
         if item.offset == self.next {
             self.next = self.applied;
             if self.selects(&item) {
@@ -192,6 +230,34 @@ impl Content {
                 self.is_outdated |= self.may_stand_in_for_start(&item);
             }
         }
+    }
+
+    /// Shows an item of the user that the room has not delivered. An unsent one has the offset 0.
+    pub(super) fn add_own(&mut self, item: &LogItem, reader: &UserId) {
+        let target = item.attributes.reference;
+        let is_in = |entry: &Entry| (Offset::FIRST..entry.head).contains(&item.offset);
+        if item.attributes.kind == ItemKind::Redaction {
+            self.remove(|it| Some(it.id) == target, reader);
+        } else if let Some(entry) = target.and_then(|id| self.find(id)).filter(|entry| !is_in(entry)) {
+            add_relation(Arc::make_mut(&mut entry.message), item, reader);
+        }
+        self.list_own(item);
+    }
+
+    /// Like [`Content::add_own`], but without the item's effect on other messages.
+    pub(super) fn list_own(&mut self, item: &LogItem) {
+        let entry = || Entry { message: Arc::new(new_message(item.clone())), head: item.offset };
+        // A page may have the message before the outbox learns that it is stored.
+        let is_new = !(Offset::FIRST..self.next).contains(&item.offset) && self.find(item.id).is_none();
+        if self.is_missing_root(item) {
+            self.root = Some(entry());
+        } else if is_new && self.next >= self.head && self.selects(item) {
+            self.entries.push_back(entry());
+        }
+    }
+
+    fn is_missing_root(&self, item: &LogItem) -> bool {
+        self.root.is_none() && Some(item.id) == self.query.thread && item.role() == ItemRole::Message
     }
 
     fn hides_replies(&self) -> bool {

@@ -1,16 +1,30 @@
-//! What reading a thread does to the room's read position.
+//! Moves the read positions of a window's room and thread.
 
 use roomkeeper_protocol as current;
 use roomkeeper_types::{MessageId, Offset, UserId};
 
-use crate::outbox::timeline::read_position;
+use crate::copy::{RoomCopy, read_position};
 use crate::{Error, LogItem, Room};
 
 /// One mark moves the room's position past at most this many items.
 const ITEMS_MAX: u32 = 200;
 
+/// Marks the room, or the thread of `root`, as read up to `end`.
+pub(super) async fn mark_read(copy: &RoomCopy, root: Option<MessageId>, end: Offset) -> Result<(), Error> {
+    if root.is_none() && copy.has_cache() {
+        copy.mark_read(end);
+        return Ok(());
+    }
+    let room = copy.connection().await?;
+    let Some(root) = root else { return room.mark_read(end).await.map(drop) };
+    room.mark_thread_read(root, end).await?;
+    // It fails only if no window is left to tell.
+    let _ = copy.client().thread_marks.send((copy.room().clone(), root));
+    pass_thread(&room, root, end).await
+}
+
 /// Moves the room's position towards `end`, and stops before the first unread message or mention outside the thread of `root`.
-pub(super) async fn pass_thread(room: &Room, root: MessageId, end: Offset) -> Result<(), Error> {
+async fn pass_thread(room: &Room, root: MessageId, end: Offset) -> Result<(), Error> {
     let read = room.cursor(read_position()).await?;
     if read >= end {
         return Ok(());

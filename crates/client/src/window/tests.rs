@@ -1,6 +1,7 @@
 //! The orders of pages and items that a real server produces only by chance.
 
-use std::ops::Range;
+use std::collections::BTreeMap;
+use std::ops;
 
 use roomkeeper_protocol::Data;
 use roomkeeper_types::{
@@ -9,7 +10,9 @@ use roomkeeper_types::{
 
 use super::WindowSnapshot;
 use super::content::{Content, MESSAGES_MAX, new_message};
-use crate::{LogItem, MessagePage, PageQuery};
+use super::range::Range;
+use crate::copy::{Log, Retention, RoomState};
+use crate::{LogItem, MessagePage, PageQuery, TimelineStatus};
 
 fn id(offset: u64) -> MessageId {
     MessageId(u128::from(offset).to_be_bytes())
@@ -33,7 +36,7 @@ fn item(offset: u64, attributes: Attributes) -> LogItem {
     }
 }
 
-fn page(offsets: Range<u64>, head: u64) -> MessagePage {
+fn page(offsets: ops::Range<u64>, head: u64) -> MessagePage {
     MessagePage {
         previous: (offsets.start > 1).then(|| Offset(offsets.start - 1)),
         next: Offset(offsets.end),
@@ -145,4 +148,32 @@ fn unread_replies_are_read_again_when_the_reader_answers() {
         assert_eq!(shown(&content).messages[0].unread_replies, unread, "offset {offset}");
         assert_eq!(content.doubted.contains(&id(1)), from == "ann");
     }
+}
+
+/// How many messages of two are left of a window's pages, when its empty copy has changed so while offline.
+fn left_offline(change: impl FnOnce(&mut RoomState<'_>)) -> usize {
+    let (query, log, acked) = (PageQuery::newest(), Log::default(), BTreeMap::new());
+    let mut room = RoomState {
+        status: TimelineStatus::Stale,
+        log: &log,
+        acked: &acked,
+        unsent: Vec::new(),
+        user: None,
+        generation: 0,
+        life: None,
+        retention: Retention::default(),
+        read: Offset(0),
+        is_backfilling: false,
+        owner: None,
+        restored: None,
+    };
+    change(&mut room);
+    Range::new(query, Some(Content::new(query, page(1..3, 3))), 0).follow(room).messages.len()
+}
+
+#[test]
+fn pages_leave_with_their_user_and_when_they_expire() {
+    assert_eq!(left_offline(|_| {}), 2);
+    assert_eq!(left_offline(|room| room.generation = 1), 0);
+    assert_eq!(left_offline(|room| room.retention = serde_json::from_str(r#"{"retain_ms":1}"#).unwrap()), 0);
 }

@@ -30,7 +30,7 @@ fn content(size: usize) -> Vec<u8> {
     content
 }
 
-fn attachment(name: &str) -> Attachment {
+pub(crate) fn attachment(name: &str) -> Attachment {
     NewFile::from_bytes(name, "abc").attachment().clone()
 }
 

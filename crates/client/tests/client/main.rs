@@ -18,3 +18,4 @@ mod streams;
 mod tokens;
 mod users;
 mod views;
+mod windows;

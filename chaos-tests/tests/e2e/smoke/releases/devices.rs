@@ -189,6 +189,9 @@ async fn conversation_of_0_5_and_later_continues() -> Done {
         let outbox = device.open_offline("ann", "ann").await?;
         let timeline = outbox.timeline(&room);
         shows(&timeline, CACHED, QUEUED).await?;
+        let messages = outbox.window(&room, PageQuery::newest()).snapshots().borrow().messages.clone();
+        let shapes: Vec<_> = messages.iter().map(|it| (it.item.files().len(), it.parts.len())).collect();
+        assert_eq!(shapes, [(1, 0), (0, 0), (0, 0), (0, 2)], "{release}");
         outbox.connect();
         shows(&timeline, &[CACHED, QUEUED].concat(), &[]).await?;
 

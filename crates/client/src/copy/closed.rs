@@ -1,6 +1,6 @@
-//! Brings redactions, erasures, revocations and deletions to the copies of rooms that no timeline shows, and sends their read marks.
+//! Brings redactions, erasures, revocations and deletions to the copies of rooms that no view shows, and sends their read marks.
 //!
-//! A copy only loses content here. It keeps its life and its position, so that its next timeline reports a deletion or a restore.
+//! A copy only loses content here. It keeps its life and its position, so that its next follower reports a deletion or a restore.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -14,18 +14,18 @@ use tokio::time::sleep;
 
 use super::cache::{self, About};
 use super::follow::CATCH_UP_MAX;
-use super::{fold, read_position};
+use super::{read_position, removals};
 use crate::outbox::{KnownLife, Mode, Shared};
 use crate::{Error, LogItem, Room};
 
-/// Timelines and unsent messages go first after opening.
+/// Open rooms and unsent messages go first after opening.
 const FIRST_ROUND: Duration = Duration::from_secs(2);
 const ROUND: Duration = Duration::from_secs(300);
 const BETWEEN_ROOMS: Duration = Duration::from_millis(500);
 const PAGE: u32 = 200;
 
 /// Runs until the outbox is closed.
-pub(in crate::outbox) async fn follow_closed_rooms(outbox: Arc<Shared>) {
+pub(crate) async fn follow_closed_rooms(outbox: Arc<Shared>) {
     let mut mode = outbox.mode();
     let mut rooms = ClosedRooms { outbox: &outbox, read: HashMap::new() };
     while mode.wait_for(|mode| *mode != Mode::Offline).await.is_ok_and(|mode| *mode == Mode::Online) {
@@ -34,7 +34,7 @@ pub(in crate::outbox) async fn follow_closed_rooms(outbox: Arc<Shared>) {
             _ = mode.wait_for(|mode| *mode != Mode::Online) => {}
         }
     }
-    outbox.timeline_ended();
+    outbox.task_ended();
 }
 
 struct ClosedRooms<'a> {
@@ -70,7 +70,7 @@ impl ClosedRooms<'_> {
         let outbox = self.outbox;
         let generation = *outbox.generation().borrow();
         let Some((user, first)) = outbox.identities(generation) else { return Ok(()) };
-        if outbox.state.lock().timeline(room).is_some() {
+        if outbox.is_followed(room) {
             return Ok(());
         }
         let name = room.clone();
@@ -92,7 +92,7 @@ impl ClosedRooms<'_> {
         };
         if removals.as_ref().is_none_or(|removals| !removals.is_empty()) {
             let rewrite = move |folder: &Path| match read_again(folder) {
-                // Otherwise a timeline has written the copy meanwhile.
+                // Otherwise a follower has written the copy meanwhile.
                 Some((now, items))
                     if now.life == about.life && items.last().is_some_and(|it| it.offset == last) =>
                 {
@@ -146,7 +146,7 @@ impl ClosedRooms<'_> {
                 }
                 page => page?,
             };
-            items.extend(page.items.into_iter().filter(fold::is_removal));
+            items.extend(page.items.into_iter().filter(removals::is_removal));
             if page.next <= next {
                 return Ok(Removed::Items { items, life, next });
             }
@@ -170,6 +170,6 @@ fn without(mut items: Vec<LogItem>, mut removals: Vec<LogItem>) -> Vec<LogItem> 
     for removal in &mut removals {
         removal.offset = Offset::MAX;
     }
-    fold::remove_redacted(items.iter_mut().chain(&mut removals).collect());
+    removals::remove_redacted(items.iter_mut().chain(&mut removals).collect());
     items
 }

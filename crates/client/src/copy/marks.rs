@@ -8,7 +8,7 @@ use roomkeeper_types::UserId;
 use tokio::time::{sleep, timeout};
 
 use super::log::Counted;
-use super::{Inner, State, read_position};
+use super::{Follower, State, read_position};
 use crate::room::commit;
 use crate::{Error, Room};
 
@@ -30,7 +30,7 @@ impl State {
     }
 }
 
-impl Inner {
+impl Follower {
     /// Commits each new read position, at once or after the pause. Returns an error that requires a new connection.
     pub(super) async fn commit_reads(&self, room: &Room) -> Error {
         loop {

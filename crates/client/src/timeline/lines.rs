@@ -1,13 +1,13 @@
-//! Applies edits, redactions and erasures to the messages of a timeline.
+//! The lines of a timeline: its messages, with their edits and the outbox's changes applied.
 
 use std::collections::{HashMap, HashSet};
 
 use roomkeeper_protocol::Data;
-use roomkeeper_types::{Attributes, ItemKind, MessageId, NodeId, Timestamp, UserId, Via};
+use roomkeeper_types::{Attributes, ItemKind, MessageId, NodeId, Timestamp, UserId};
 
-use super::log::Part;
-use super::{Entry, Gap, Message, Restored, TimelineStatus, TimelineView};
-use crate::{Delivery, LogItem, Unsent};
+use super::{Entry, Message, TimelineView};
+use crate::copy::Part;
+use crate::{Delivery, Gap, LogItem, Restored, TimelineStatus, Unsent};
 
 /// A room at one moment, with all that is known of each line.
 #[derive(Debug, Clone)]
@@ -69,7 +69,7 @@ impl From<TimelineSnapshot> for TimelineView {
 }
 
 /// The lines for the stored items, followed by the outbox's entries.
-pub(super) fn lines<'a>(
+pub(super) fn fold<'a>(
     stored: impl Iterator<Item = Part<'a>>,
     unsent: Vec<(Unsent, Attributes)>,
     user: Option<&UserId>,
@@ -113,7 +113,7 @@ impl Lines {
             ItemKind::Grant | ItemKind::Revocation | ItemKind::Erasure => {
                 self.all.push(Line::Event(item.clone()))
             }
-            // `remove_redacted` has applied the redactions.
+            // The copy has applied the redactions.
             _ => {}
         }
     }
@@ -125,9 +125,9 @@ impl Lines {
             return self.add_message(message, attributes);
         }
         let Some(line) = self.target(&attributes) else { return };
-        match (&unsent.state, attributes.kind) {
-            (Delivery::Refused(_) | Delivery::Uncertain, _) => {}
-            (_, ItemKind::Edit) => line.edit(&unsent.data, unsent.written),
+        match attributes.kind {
+            _ if unsent.state.has_failed() => {}
+            ItemKind::Edit => line.edit(&unsent.data, unsent.written),
             _ => line.redact(),
         }
         line.pending = Some(unsent);
@@ -172,36 +172,4 @@ impl MessageLine {
             (self.message.data, self.edited) = (data.clone(), Some(time));
         }
     }
-}
-
-/// Whether an item removes content, or shows that content was removed.
-pub(super) fn is_removal(item: &LogItem) -> bool {
-    item.attributes.is_redacted || matches!(item.attributes.kind, ItemKind::Redaction | ItemKind::Erasure)
-}
-
-/// Removes from `items`, which are in offset order, the content that their redactions and erasures have removed on the server.
-/// Returns the ids of all redacted messages that they name.
-pub(super) fn remove_redacted(mut items: Vec<&mut LogItem>) -> HashSet<MessageId> {
-    let (mut redacted, mut erased_before) = (HashSet::new(), HashMap::new());
-    for item in &items {
-        match (item.attributes.kind, &item.attributes.user) {
-            (ItemKind::Redaction, _) => redacted.extend(item.attributes.reference),
-            (ItemKind::Erasure, Some(user)) => drop(erased_before.insert(user.clone(), item.offset)),
-            _ => {}
-        }
-    }
-    for item in &mut items {
-        if !matches!(item.attributes.kind, ItemKind::Message | ItemKind::Edit) {
-            continue;
-        }
-        let is_named = item.attributes.content_of().iter().chain([&item.id]).any(|id| redacted.contains(id));
-        let is_erased = item.via == Via::Client && erased_before.get(&item.from) > Some(&item.offset);
-        if is_erased || item.attributes.is_redacted || is_named {
-            item.redact();
-            if item.attributes.kind == ItemKind::Message {
-                redacted.insert(item.id);
-            }
-        }
-    }
-    redacted
 }

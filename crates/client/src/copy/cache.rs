@@ -80,7 +80,7 @@ pub(super) fn write(folder: &Path, about: &About, items: Vec<LogItem>) -> io::Re
 
 /// Deletes the copy of a room that belongs to this generation's user; with `containing`, only if it has content of that message.
 /// The life of a room that may be private stays.
-pub(in crate::outbox) async fn delete_copy(
+pub(crate) async fn delete_copy(
     outbox: &Shared,
     generation: u64,
     room: &RoomName,
@@ -103,11 +103,7 @@ pub(in crate::outbox) async fn delete_copy(
 }
 
 /// The life in the copy of this generation's user.
-pub(in crate::outbox) async fn recall_life(
-    outbox: &Shared,
-    generation: u64,
-    room: &RoomName,
-) -> Option<KnownLife> {
+pub(crate) async fn recall_life(outbox: &Shared, generation: u64, room: &RoomName) -> Option<KnownLife> {
     let (user, first) = outbox.identities(generation)?;
     let room = room.clone();
     let (about, _) = with_folder(outbox, move |folder| Ok(read(folder, &room, &user, &first))).await??;
@@ -115,12 +111,7 @@ pub(in crate::outbox) async fn recall_life(
 }
 
 /// Stores a room's life, unless the room has a copy.
-pub(in crate::outbox) async fn remember_life(
-    outbox: &Shared,
-    generation: u64,
-    room: &RoomName,
-    life: KnownLife,
-) {
+pub(crate) async fn remember_life(outbox: &Shared, generation: u64, room: &RoomName, life: KnownLife) {
     let Some((user, _)) = outbox.identities(generation) else { return };
     let room = room.clone();
     let remember = move |folder: &Path| {
@@ -191,13 +182,13 @@ fn expire_file(folder: &Path, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Works on the folder of copies, while no other task does. `None`: that failed, and was logged.
+/// Works on the folder of copies, while no other task does. `None`: there is no folder, or the work failed and was logged.
 pub(super) async fn with_folder<T: Send + 'static>(
     outbox: &Shared,
     work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
 ) -> Option<T> {
-    let turn = outbox.copies.clone().lock_owned().await;
-    let folder = outbox.history();
+    let folder = outbox.history()?;
+    let turn = outbox.cache_lock.clone().lock_owned().await;
     let work = move || {
         let _turn = turn;
         work(&folder)

@@ -3,13 +3,13 @@
 use roomkeeper_protocol::From;
 use roomkeeper_types::Offset;
 
-use super::{Inner, PAGE, TimelineStatus};
+use super::{Follower, PAGE, TimelineStatus};
 use crate::{Error, LogItem, Room};
 
 /// Items that the server returns at once.
 const READ_MAX: u32 = 1_000;
 
-impl Inner {
+impl Follower {
     /// Loads the newest `count` items that are missing.
     pub(super) async fn load_older(&self, count: u32) -> Result<(), Error> {
         let (room, life, missing) = {
@@ -76,11 +76,14 @@ impl Inner {
         Ok(())
     }
 
-    /// Reads back past grants, edits and parts until the timeline has enough messages to show.
+    /// Reads back past grants, edits and parts until the copy has enough messages to show.
     ///
     /// # Errors
     /// Only those that require a new connection.
     pub(super) async fn backfill(&self) -> Result<(), Error> {
+        if !self.state.lock().is_backfilling {
+            return Ok(());
+        }
         let mut changes = self.changes.subscribe();
         while !matches!(self.state.lock().status, TimelineStatus::Live) {
             // The sender is part of `self`.

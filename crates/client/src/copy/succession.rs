@@ -1,8 +1,8 @@
-//! What a timeline does when its room's life has ended.
+//! What a copy does when its room's life has ended.
 
 use roomkeeper_types::{ItemKind, MessageId, Offset};
 
-use super::{Inner, Log, State};
+use super::{Follower, Log, State};
 use crate::outbox::KnownLife;
 use crate::{Error, Room};
 
@@ -16,8 +16,8 @@ pub struct Restored {
     pub lost: Vec<MessageId>,
 }
 
-impl Inner {
-    /// Moves to the life that has the name now, if it continues the timeline's or the application has asked to rejoin.
+impl Follower {
+    /// Moves to the life that has the name now, if it continues the copy's or the application has asked to rejoin.
     ///
     /// # Errors
     /// [`Error::Deleted`] otherwise.

@@ -6,7 +6,6 @@ use std::ops::Range;
 use roomkeeper_protocol::Data;
 use roomkeeper_types::{DirectAnswer, ItemKind, ItemRole, Offset, UserId};
 
-use super::{Gap, GapReason};
 use crate::LogItem;
 
 /// Messages in memory. Beyond that the older half is dropped; it can be loaded again.
@@ -16,10 +15,10 @@ const MESSAGES_MIN: usize = 20;
 
 /// See the module.
 #[derive(Debug)]
-pub(super) struct Log {
+pub(crate) struct Log {
     items: BTreeMap<Offset, LogItem>,
     /// The oldest offset that the server keeps, as far as known.
-    pub(super) first: Offset,
+    pub(crate) first: Offset,
     pub(super) counted: Option<Counted>,
 }
 
@@ -56,8 +55,29 @@ fn mentions_in_room(item: &LogItem, user: &UserId) -> bool {
     !item.attributes.in_thread && item.mentions(user)
 }
 
+/// Messages that are missing, from one offset to another, both inclusive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Gap {
+    /// The first one.
+    pub first: Offset,
+    /// The last one.
+    pub last: Offset,
+    /// Why.
+    pub reason: GapReason,
+}
+
+/// Why messages are missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum GapReason {
+    /// Deleted by the room's retention.
+    Trimmed,
+    /// [`Timeline::load_older`](crate::Timeline::load_older) loads them.
+    NotLoaded,
+}
+
 /// A message, or what is missing before the next one.
-pub(super) enum Part<'a> {
+pub(crate) enum Part<'a> {
     Item(&'a LogItem),
     Gap(Gap),
 }
@@ -69,7 +89,7 @@ impl Default for Log {
 }
 
 impl Log {
-    pub(super) fn last(&self) -> Option<Offset> {
+    pub(crate) fn last(&self) -> Option<Offset> {
         self.items.last_key_value().map(|(offset, _)| *offset)
     }
 
@@ -90,7 +110,7 @@ impl Log {
     }
 
     /// Whether it has few messages that people see, and the server has older items.
-    pub(super) fn lacks_messages(&self) -> bool {
+    pub(crate) fn lacks_messages(&self) -> bool {
         let mut messages = self.items.values().filter(|item| item.role() == ItemRole::Message);
         messages.nth(MESSAGES_MIN - 1).is_none() && self.missing().is_some()
     }
@@ -168,7 +188,7 @@ impl Log {
     }
 
     /// First and last offset of the newest gap that the server can fill, also before the first message.
-    pub(super) fn missing(&self) -> Option<(Offset, Offset)> {
+    pub(crate) fn missing(&self) -> Option<(Offset, Offset)> {
         let mut items = self.items.keys().rev().peekable();
         while let Some(here) = items.next() {
             if *here <= self.first {
@@ -183,7 +203,7 @@ impl Log {
     }
 
     /// How far the room is read: up to the user's mark, the server's position, or the newest item that an own answer marks.
-    pub(super) fn read_position(&self, marked: Offset, user: Option<&UserId>) -> Offset {
+    pub(crate) fn read_position(&self, marked: Offset, user: Option<&UserId>) -> Offset {
         let reported = self.counted.as_ref().map_or(0, |counted| counted.offsets.start.get() - 1);
         let known = marked.max(Offset(reported));
         let mut answers: Vec<DirectAnswer> = Vec::new();
@@ -197,7 +217,7 @@ impl Log {
     }
 
     /// Messages of others behind an offset. Those that are not loaded yet count as theirs.
-    pub(super) fn others_after(&self, offset: Offset, user: Option<&UserId>) -> u64 {
+    pub(crate) fn others_after(&self, offset: Offset, user: Option<&UserId>) -> u64 {
         let Some((start, _)) = self.items.first_key_value() else { return 0 };
         let known = offset.get().max(self.first.get() - 1);
         let loaded =
@@ -216,7 +236,7 @@ impl Log {
     }
 
     /// Messages after an offset that mention the user. Only a summary of that read position tells of those that are not loaded.
-    pub(super) fn mentions_after(&self, offset: Offset, user: &UserId) -> u64 {
+    pub(crate) fn mentions_after(&self, offset: Offset, user: &UserId) -> u64 {
         let loaded = self
             .items_from(offset.next().max(self.first))
             .filter(|item| mentions_in_room(item, user))
@@ -226,12 +246,12 @@ impl Log {
         reported.unwrap_or(0).max(loaded as u64) + self.counted.as_ref().map_or(0, |it| it.thread_mentions)
     }
 
-    fn items_from(&self, first: Offset) -> impl Iterator<Item = &LogItem> {
+    pub(crate) fn items_from(&self, first: Offset) -> impl DoubleEndedIterator<Item = &LogItem> {
         self.items.range(first..).map(|(_, item)| item)
     }
 
     /// All messages with the gaps between them. It begins with a gap only if what was there is trimmed.
-    pub(super) fn parts(&self) -> Vec<Part<'_>> {
+    pub(crate) fn parts(&self) -> Vec<Part<'_>> {
         let first = self.first.get();
         let start = self.items.first_key_value().map_or(first, |(offset, _)| offset.get());
         let mut next = if start <= first { 1 } else { start };

@@ -1,4 +1,4 @@
-//! Removes messages that are older than their room's `retain_ms`, from timelines and from the copies of closed rooms.
+//! Removes messages that are older than their room's `retain_ms`, from the copies of open and closed rooms.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,24 +6,24 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
-use super::{Inner, State, cache};
+use super::{Follower, State, cache};
 use crate::LogItem;
 use crate::outbox::{Mode, Shared, now};
 
-const TIMELINE_INTERVAL: Duration = Duration::from_secs(1);
-const COPIES_INTERVAL: Duration = Duration::from_secs(60);
+const OPEN_INTERVAL: Duration = Duration::from_secs(1);
+const CLOSED_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What the last connection said about a room's retention.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Retention {
+pub(crate) struct Retention {
     pub(super) retain_ms: Option<u64>,
     /// The cluster's clock minus this machine's.
     pub(super) skew_ms: i64,
 }
 
 impl Retention {
-    pub(super) fn has_expired(self, item: &LogItem) -> bool {
+    pub(crate) fn has_expired(self, item: &LogItem) -> bool {
         self.retain_ms.is_some_and(|ms| {
             item.time.millis().saturating_add(ms) <= now().millis().saturating_add_signed(self.skew_ms)
         })
@@ -41,7 +41,7 @@ impl State {
     }
 }
 
-impl Inner {
+impl Follower {
     /// Never returns.
     pub(super) async fn expire_often(&self) {
         let mut changes = self.changes.subscribe();
@@ -50,7 +50,7 @@ impl Inner {
                 // The sender is part of `self`.
                 let _ = changes.changed().await;
             }
-            sleep(TIMELINE_INTERVAL).await;
+            sleep(OPEN_INTERVAL).await;
             if self.state.lock().expire() {
                 self.save().await;
                 self.outbox.purge_sent();
@@ -61,12 +61,12 @@ impl Inner {
 }
 
 /// Runs until the outbox is closed.
-pub(in crate::outbox) async fn expire_copies(outbox: Arc<Shared>) {
+pub(crate) async fn expire_copies(outbox: Arc<Shared>) {
     let mut mode = outbox.mode();
     loop {
         cache::with_folder(&outbox, cache::expire).await;
-        if timeout(COPIES_INTERVAL, mode.wait_for(|mode| *mode == Mode::Closed)).await.is_ok() {
-            return outbox.timeline_ended();
+        if timeout(CLOSED_INTERVAL, mode.wait_for(|mode| *mode == Mode::Closed)).await.is_ok() {
+            return outbox.task_ended();
         }
         outbox.purge_sent();
     }

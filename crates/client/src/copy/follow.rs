@@ -1,4 +1,4 @@
-//! The task that keeps a timeline up to date.
+//! The task that keeps a copy up to date.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cache::{self, About, KEPT, delete_copy};
 use super::log::Counted;
-use super::{Inner, PAGE, State, TimelineStatus, fold, read_position};
+use super::{Follower, PAGE, State, TimelineStatus, read_position, removals};
 use crate::outbox::{KnownLife, Mode, now};
 use crate::protocol::JoinOk;
 use crate::retry::{BACKOFF, RECHECK};
@@ -24,10 +24,10 @@ pub(super) const CATCH_UP_MAX: u64 = 1_000;
 const SAVE: Duration = Duration::from_secs(5);
 
 /// Follows a room until nobody shows it, or the outbox is closed.
-pub(super) async fn run(inner: Arc<Inner>) {
-    inner.load().await;
-    let mut unused = inner.unused.subscribe();
-    let mut mode = inner.outbox.mode();
+pub(super) async fn run(follower: Arc<Follower>) {
+    follower.load().await;
+    let mut unused = follower.unused.subscribe();
+    let mut mode = follower.outbox.mode();
     let is_over = async {
         tokio::select! {
             _ = unused.wait_for(|unused| *unused) => {}
@@ -36,22 +36,22 @@ pub(super) async fn run(inner: Arc<Inner>) {
     };
     tokio::select! {
         () = is_over => {}
-        () = inner.follow_for_each_user() => {}
-        () = inner.expire_often(), if !inner.outbox.keeps_expired => {}
+        () = follower.follow_for_each_user() => {}
+        () = follower.expire_often(), if !follower.outbox.keeps_expired => {}
     }
-    // A new timeline of the room may be about to read the copy, so that does not wait for the server.
-    tokio::join!(inner.flush_read(), inner.save());
-    let connection = inner.state.lock().connection.take();
+    // A new follower of the room may be about to read the file, so that does not wait for the server.
+    tokio::join!(follower.flush_read(), follower.save());
+    let connection = follower.state.lock().connection.take();
     if let Some(room) = connection {
         room.close().await;
     }
-    inner.outbox.timeline_ended();
+    follower.outbox.task_ended();
 }
 
 /// Why a subscription has ended.
 enum End {
     Offline,
-    /// The timeline has moved to another life.
+    /// The copy has moved to another life.
     Succeeded,
     /// Another one may do better.
     Again(Error),
@@ -59,7 +59,7 @@ enum End {
     Stopped(TimelineStatus),
 }
 
-impl Inner {
+impl Follower {
     /// Starts over whenever another user has signed in.
     async fn follow_for_each_user(&self) {
         let mut generations = self.outbox.generation();
@@ -88,6 +88,7 @@ impl Inner {
             let life = self.state.lock().life.as_ref().map(|life| life.id);
             let room = self.outbox.open_room(generation, self.room.clone(), life, self.connection.clone());
             self.state.lock().connection = Some(room.clone());
+            self.changes.send_replace(());
             let following = async {
                 match self.subscribe(&room, generation, &mut backoff).await {
                     Error::Deleted | Error::Recreated => self.follow_successor(&room).await,
@@ -169,7 +170,8 @@ impl Inner {
             return error;
         }
         self.state.lock().retention.skew_ms = hello.time.millis().wrapping_sub(now().millis()).cast_signed();
-        self.state.lock().is_backfilling = true;
+        // Without a cache the only view is a window, which reads pages.
+        self.state.lock().is_backfilling = self.outbox.history().is_some();
         let consumer = read_position();
         let subscription = match self.join(room, &consumer).await {
             Ok(subscription) => subscription,
@@ -292,7 +294,7 @@ impl Inner {
         Error::disconnected("the room", "the subscription has ended")
     }
 
-    /// A timeline without a connection is not up to date.
+    /// A copy without a connection is not up to date.
     async fn tell_of_connection(&self) {
         let mut connection = self.connection.subscribe();
         while connection.changed().await.is_ok() {
@@ -302,7 +304,7 @@ impl Inner {
 
     fn take(&self, items: Vec<LogItem>) {
         self.outbox.delivered(&self.room, &items);
-        let has_removal = items.iter().any(fold::is_removal);
+        let has_removal = items.iter().any(removals::is_removal);
         let mut state = self.state.lock();
         if let Some(restored) = &mut state.restored {
             restored.lost.retain(|id| items.iter().all(|item| item.id != *id));
@@ -348,9 +350,10 @@ impl Inner {
 
     /// Writes a copy of what is here.
     pub(super) async fn save(&self) {
-        let (folder, room) = (self.outbox.history(), self.room.clone());
+        let Some(folder) = self.outbox.history() else { return };
+        let room = self.room.clone();
         let generation = self.generation.load(Ordering::Acquire);
-        let turn = self.outbox.copies.clone().lock_owned().await;
+        let turn = self.outbox.cache_lock.clone().lock_owned().await;
         let Some((user, _)) = self.outbox.identities(generation) else { return };
         let copy = {
             let state = self.state.lock();
@@ -393,8 +396,9 @@ impl Inner {
     async fn load(&self) {
         let generation = *self.outbox.generation().borrow();
         let Some((user, first)) = self.outbox.identities(generation) else { return };
+        self.state.lock().life = self.expected.map(KnownLife::from);
         let (folder, room) = (self.outbox.history(), self.room.clone());
-        let found = tokio::task::spawn_blocking(move || cache::read(&folder, &room, &user, &first)).await;
+        let found = tokio::task::spawn_blocking(move || cache::read(&folder?, &room, &user, &first)).await;
         if let Ok(Some((about, mut items))) = found {
             let acked =
                 about.acked.map_or(items.len(), |first| items.partition_point(|item| item.offset < first));
@@ -419,7 +423,7 @@ impl Inner {
     }
 }
 
-/// The timeline is up to date when the messages that were there before the join have arrived.
+/// The copy is up to date when the messages that were there before the join have arrived.
 fn catch_up(state: &mut State) {
     if state.log.last().unwrap_or_default() >= state.head {
         state.status = TimelineStatus::Live;

@@ -1,0 +1,79 @@
+//! Windows of an outbox without a connection. The end-to-end tests compare live windows with a real node's pages.
+
+use roomkeeper_client::types::{Attributes, ItemKind, StreamStep};
+use roomkeeper_client::{CurrentMessage, Draft, Error, PageQuery, ViewStatus, Window, WindowSnapshot};
+use tokio::time::timeout;
+
+use crate::edits::{say, shows, text};
+use crate::files::attachment;
+use crate::outbox::{offline, online, shown};
+use crate::support::{FakeCluster, PATIENCE, id, room};
+
+/// `a*` is an edited message, `-` a redacted one, `a+2` has two reactions, and `?` marks an entry in the outbox.
+fn describe(message: &CurrentMessage, snapshot: &WindowSnapshot) -> String {
+    let texts = [message.item.data.bytes()].into_iter().chain(&message.parts);
+    let mut line: String = texts.map(|json| serde_json::from_slice(json).unwrap_or("-")).collect();
+    line.extend(message.item.files().iter().map(|file| format!("[{}]", file.name)));
+    line.extend(message.edited.map(|_| '*'));
+    line.extend(message.reaction_totals.iter().map(|total| format!("+{}", total.users)));
+    line.extend(snapshot.unsent.get(&message.item.id).map(|_| '?'));
+    line
+}
+
+fn lines(snapshot: &WindowSnapshot) -> String {
+    let messages = snapshot.root.iter().chain(&snapshot.messages);
+    messages.map(|message| describe(message, snapshot)).collect::<Vec<_>>().join(" ")
+}
+
+async fn lists(window: &Window, expected: &str) -> WindowSnapshot {
+    let mut snapshots = window.snapshots();
+    let listed = timeout(PATIENCE, snapshots.wait_for(|snapshot| lines(snapshot) == expected)).await;
+    listed.unwrap_or_else(|_| panic!("{}", lines(&window.snapshots().borrow()))).unwrap().clone()
+}
+
+#[tokio::test]
+async fn window_opens_offline_with_edits_files_and_unsent_changes() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let oldest = say(&cluster, "ann", "a");
+    let photo =
+        cluster.append("bob", Attributes::default().with_files(vec![attachment("cat.png")]), text("typo"));
+    cluster.append("bob", Attributes::of_target(ItemKind::Edit, photo), text("b"));
+    cluster.append("cy", Attributes::of_message(Some(photo), true), text("like"));
+    let reply = cluster.append(
+        "bob",
+        Attributes::of_message(Some(photo), false).in_stream(Some(StreamStep::Open)),
+        text("c"),
+    );
+    cluster.append(
+        "bob",
+        Attributes::of_message(Some(reply), false).in_stream(Some(StreamStep::End)),
+        text("d"),
+    );
+    let outbox = online(&cluster, folder.path()).await;
+    shows(&outbox.timeline(&room()), "a b* like c d").await;
+    outbox.close().await.unwrap();
+
+    let outbox = offline(folder.path()).await;
+    let window = outbox.window(&room(), PageQuery::newest().with_limit(2));
+    let snapshot = lists(&window, "b[cat.png]*+1 cd").await;
+    assert!(matches!(snapshot.status, ViewStatus::Stale) && snapshot.has_older && !snapshot.has_newer);
+    window.load_older().await.unwrap();
+    assert!(!lists(&window, "a b[cat.png]*+1 cd").await.has_older);
+
+    outbox.edit(&room(), oldest, text("e")).unwrap();
+    outbox.redact(&room(), reply).unwrap();
+    outbox.submit(&room(), vec![Draft::message(text("like")).referring_to(photo).quiet()]).unwrap();
+    outbox.submit(&room(), vec![Draft::message(text("f")).in_thread(photo)]).unwrap();
+    lists(&window, "e*? b[cat.png]*+2 -? f?").await;
+    lists(&outbox.window(&room(), PageQuery::newest().in_thread(photo)), "b[cat.png]*+2 f?").await;
+    assert!(lists(&outbox.window(&room(), PageQuery::around(oldest).with_limit(1)), "e*?").await.has_newer);
+    lists(&outbox.window(&room(), PageQuery::around(id(9))), "").await;
+
+    let timeline = outbox.timeline(&room());
+    shown(&timeline, |view| view.unread > 0).await;
+    window.mark_read().await.unwrap();
+    assert_eq!(timeline.view().unread, 0);
+    outbox.disconnect();
+    let thread = outbox.window(&room(), PageQuery::newest().in_thread(photo));
+    assert!(matches!(thread.mark_read().await, Err(Error::Disconnected { .. })));
+}
