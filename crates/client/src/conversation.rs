@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use reqwest::Method;
 use roomkeeper_protocol::{
-    self as current, Badge, Command, CommandKind, CreateOk, Limits, Reply, RoomRef, encode_command_json,
-    validate,
+    self as protocol, Badge, Command, CommandKind, CreateOk, Reply, RoomRef, encode_command_json,
 };
 use roomkeeper_types::{NotifySetting, RoomName, Timestamp, UserId};
 
@@ -66,7 +65,7 @@ impl Room {
     /// # Errors
     /// `already_exists`: the room is granted, and this user has no grant there.
     pub async fn create_if_missing(&self, settings: NewRoom) -> Result<CreateOk, Error> {
-        self.send_create(current::Create { if_missing: true, ..settings.into_create() }).await
+        self.send_create(protocol::Create { if_missing: true, ..settings.into_create() }).await
     }
 }
 
@@ -78,7 +77,7 @@ impl Client {
     /// After an [unknown](Error::is_unknown) outcome it is not sent again, because that could undo another client's change.
     pub async fn describe(&self, room: &RoomName, change: Description) -> Result<(), Error> {
         let Description { meta, receipts } = change;
-        let describe = current::Describe { room: RoomRef::default(), meta, receipts };
+        let describe = protocol::Describe { room: RoomRef::default(), meta, receipts };
         self.change_once(room, &Command::Describe(describe)).await.map(drop)
     }
 
@@ -93,7 +92,7 @@ impl Client {
         setting: NotifySetting,
     ) -> Result<NotifySetting, Error> {
         let NotifySetting { level, muted_until } = setting;
-        let notify = current::Notify { room: RoomRef::default(), user, level, muted_until, sent: None };
+        let notify = protocol::Notify { room: RoomRef::default(), user, level, muted_until, sent: None };
         match self.change_once(room, &Command::Notify(notify)).await? {
             Reply::Notify(setting) => Ok(setting),
             other => Err(wrong_reply("notify", &other)),
@@ -111,7 +110,8 @@ impl Client {
         user: UserId,
         until: Option<Timestamp>,
     ) -> Result<(), Error> {
-        let restrict = current::Restrict { room: RoomRef::default(), user, until: until.unwrap_or_default() };
+        let restrict =
+            protocol::Restrict { room: RoomRef::default(), user, until: until.unwrap_or_default() };
         self.change_once(room, &Command::Restrict(restrict)).await.map(drop)
     }
 
@@ -121,18 +121,11 @@ impl Client {
     /// `forbidden`: other users require `manage` in the token.
     /// [`Error::Deadline`].
     pub async fn unread(&self, users: Option<Vec<UserId>>, prefix: Option<String>) -> Result<Badges, Error> {
-        let body = encode_command_json(&Command::Unread(current::Unread { users, prefix }));
+        let body = encode_command_json(&Command::Unread(protocol::Unread { users, prefix }));
         let answer = self.send_any(Purpose::List, Method::POST, "/v1/unread", &body).await?;
         match reply_to(CommandKind::Unread, &answer)? {
             Reply::Unread(ok) => Ok(Badges { users: ok.users, is_incomplete: ok.incomplete }),
             other => Err(wrong_reply("unread", &other)),
         }
-    }
-
-    async fn change_once(&self, room: &RoomName, command: &Command) -> Result<Reply, Error> {
-        // `meta` is written into the body as it is.
-        validate(command, &Limits::default())?;
-        let path = format!("/v1/rooms/{}/{}", room.in_path(), command.name());
-        reply_to(command.kind(), &self.send_once(Method::POST, &path, encode_command_json(command)).await?)
     }
 }

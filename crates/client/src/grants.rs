@@ -5,10 +5,8 @@ use std::future::ready;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
-use reqwest::Method;
 use roomkeeper_protocol::{
-    self as current, Command, CommandKind, Conversation, Create, Placement, Reply, RoomOptions, RoomRef,
-    encode_command_json,
+    self as protocol, Command, CommandKind, Conversation, Create, Placement, Reply, RoomOptions, RoomRef,
 };
 use roomkeeper_types::{Access, Actions, Member, Offset, RoomName, Since, UserId, Via};
 use serde::Deserialize;
@@ -130,7 +128,7 @@ impl Client {
     /// [unknown](Error::is_unknown) outcome it is not sent again, because that could undo another client's change.
     pub async fn grant(&self, room: &RoomName, grant: NewGrant) -> Result<Offset, Error> {
         let NewGrant { user, actions, since, unread } = grant;
-        let grant = current::Grant { room: RoomRef::default(), user, actions, since, unread, by: None };
+        let grant = protocol::Grant { room: RoomRef::default(), user, actions, since, unread, by: None };
         self.change_grant(room, &Command::Grant(grant)).await
     }
 
@@ -140,13 +138,11 @@ impl Client {
     /// # Errors
     /// As [`Client::grant`].
     pub async fn revoke(&self, room: &RoomName, user: Option<UserId>) -> Result<Offset, Error> {
-        self.change_grant(room, &Command::Revoke(current::Revoke { room: RoomRef::default(), user })).await
+        self.change_grant(room, &Command::Revoke(protocol::Revoke { room: RoomRef::default(), user })).await
     }
 
     async fn change_grant(&self, room: &RoomName, command: &Command) -> Result<Offset, Error> {
-        let path = format!("/v1/rooms/{}/{}", room.in_path(), command.name());
-        let answer = self.send_once(Method::POST, &path, encode_command_json(command)).await?;
-        match reply_to(command.kind(), &answer)? {
+        match self.change_once(room, command).await? {
             Reply::Grant(ok) | Reply::Revoke(ok) => Ok(ok.offset),
             other => Err(wrong_reply(command.name(), &other)),
         }
@@ -185,7 +181,7 @@ impl Client {
     /// `forbidden`: `user` is somebody else; [`Error::Deadline`].
     pub async fn notices(&self, user: &UserId) -> Result<BoxStream<'static, Result<Notice, Error>>, Error> {
         let name = format!("{}grants", RoomName::private_prefix(user));
-        let wrong = |error| current::Error::bad_request(format!("{user} cannot receive notices: {error}"));
+        let wrong = |error| protocol::Error::bad_request(format!("{user} cannot receive notices: {error}"));
         let room = self.room(name.parse::<RoomName>().map_err(wrong)?);
         let options = SubscribeOptions { presence: Some(false), ..SubscribeOptions::default() };
         let items = room.subscribe(options).await?.map_ok(|event| {

@@ -9,16 +9,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::stream::{self, AbortHandle, BoxStream, SelectAll, StreamExt};
-use roomkeeper_protocol::{CommandKind, ErrorCode, Reply};
+use roomkeeper_protocol::{ErrorCode, Rooms};
 use roomkeeper_types::{Action, RoomName, Timestamp, UserId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::driver::Lives;
 use crate::handle::Handle;
-use crate::rest::{LIST_PATH, reply_to};
 use crate::retry::{RECHECK, at_least};
-use crate::room::wrong_reply;
 use crate::summary::Summaries;
 use crate::{Badge, Client, Error, Notice, Summary, SummarySnapshot, ViewStatus};
 
@@ -168,22 +166,14 @@ impl Discovery {
 
     /// Returns whether all shards have answered.
     async fn list(&self) -> Result<bool, Error> {
-        let (mut after, mut is_complete) = (None::<RoomName>, true);
+        let mut query = Rooms { granted: true, partial: true, limit: Some(1_000), ..Rooms::default() };
+        let mut is_complete = true;
         loop {
-            let mut query = vec![
-                ("granted", true.to_string()),
-                ("partial", true.to_string()),
-                ("limit", "1000".to_owned()),
-            ];
-            query.extend(after.map(|room| ("after", room.into())));
-            let page = match reply_to(CommandKind::Rooms, &self.client.get_any(LIST_PATH, &query).await?)? {
-                Reply::Rooms(page) => page,
-                other => return Err(wrong_reply("rooms", &other)),
-            };
+            let page = self.client.rooms(&query).await?;
             self.report(Finding::Listed(page.rooms.into_iter().map(|entry| entry.room).collect())).await;
-            is_complete &= !page.incomplete;
-            after = page.next;
-            if after.is_none() {
+            is_complete &= !page.is_incomplete;
+            query.after = page.next.map(String::from);
+            if query.after.is_none() {
                 return Ok(is_complete);
             }
         }
@@ -347,8 +337,9 @@ mod tests {
                     let Some(Op::Watch { shown, waiter, .. }) = ops.recv().await else { return };
                     if is_allowed {
                         shown.send_replace(ViewSnapshot { value: "null".into(), status: ViewStatus::Live });
-                        waiter
-                            .answer(Ok(Reply::Watch(roomkeeper_protocol::WatchOk { value: "null".into() })));
+                        waiter.answer(Ok(roomkeeper_protocol::Reply::Watch(roomkeeper_protocol::WatchOk {
+                            value: "null".into(),
+                        })));
                     } else {
                         waiter.answer(Err(roomkeeper_protocol::Error::caused_by(
                             roomkeeper_protocol::Cause::NoGrant,

@@ -50,6 +50,7 @@
 
 mod calls;
 mod client;
+mod cluster;
 mod connection;
 mod conversation;
 mod copy;
@@ -72,6 +73,7 @@ mod page;
 mod proofs;
 pub mod protocol;
 mod proxy;
+mod publish;
 mod rest;
 mod resume;
 mod retry;

@@ -1,7 +1,7 @@
 //! Pages of messages in their latest state. docs/reading.md specifies them.
 
 use bytes::Bytes;
-use roomkeeper_protocol::{self as current, Command, CommandKind, ReactionTotal, Reply, RoomRef};
+use roomkeeper_protocol::{self as protocol, Command, CommandKind, ReactionTotal, Reply, RoomRef};
 use roomkeeper_types::{Direction, LifeId, MessageId, Offset, Only, Progress, RoomName, Start, Timestamp};
 
 use crate::item::all;
@@ -139,8 +139,8 @@ pub struct CurrentMessage {
     pub progress: Option<Progress>,
 }
 
-impl From<current::CurrentMessage> for CurrentMessage {
-    fn from(current::CurrentMessage { item, relations }: current::CurrentMessage) -> Self {
+impl From<protocol::CurrentMessage> for CurrentMessage {
+    fn from(protocol::CurrentMessage { item, relations }: protocol::CurrentMessage) -> Self {
         Self {
             item: item.into(),
             edited: relations.edited,
@@ -164,7 +164,7 @@ impl Room {
     pub async fn page(&self, query: PageQuery) -> Result<MessagePage, Error> {
         let PageQuery { from, direction, limit, thread, only, threads } = query;
         let (direction, limit) = (Some(direction), Some(limit));
-        let page = current::Page { room: RoomRef::default(), from, direction, limit, thread, only, threads };
+        let page = protocol::Page { room: RoomRef::default(), from, direction, limit, thread, only, threads };
         page_of(self.handle.call(Command::Page(page)).await?)
     }
 }
@@ -183,7 +183,7 @@ impl Client {
 
 fn page_of(reply: Reply) -> Result<MessagePage, Error> {
     match reply {
-        Reply::Page(current::PageOk { items, previous, next, head, life }) => {
+        Reply::Page(protocol::PageOk { items, previous, next, head, life }) => {
             Ok(MessagePage { messages: all(items), previous, next, head, life })
         }
         other => Err(wrong_reply("history", &other)),

@@ -1,11 +1,9 @@
 //! Proofs of what is in a room, for rooms that were created with them.
 
-use bytes::Bytes;
 use roomkeeper_types::{LifeId, Offset, RoomName};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 
-use crate::rest::{json, unreadable};
+use crate::rest::unreadable;
 use crate::{Client, Error};
 
 /// A message and the proof that it is in its room's log.
@@ -82,10 +80,5 @@ impl Client {
         }
         let Keys { keys } = self.get_json("/v1/proof-keys", &[]).await?;
         Ok(keys)
-    }
-
-    async fn get_json<T: DeserializeOwned>(&self, path: &str, query: &[(&str, String)]) -> Result<T, Error> {
-        let (url, body): (_, Bytes) = self.get_any(path, query).await?;
-        json(&url, &body)
     }
 }

@@ -1,4 +1,4 @@
-//! What a client asks over plain HTTP.
+//! Sends HTTP requests to the seeds, and retries them.
 
 use std::time::Duration;
 
@@ -8,157 +8,17 @@ use futures::future::BoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use roomkeeper_protocol::{
-    Command, CommandKind, ErrorCode, Publish, PublishOk, Reply, RoomRef, decode_error_json,
-    decode_reply_json, encode_command_json,
+    Command, CommandKind, ErrorCode, Limits, Reply, decode_error_json, decode_reply_json,
+    encode_command_json, validate,
 };
 use roomkeeper_types::RoomName;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::dial::{Targets, origin, parse_base};
+use crate::dial::{Targets, origin};
 use crate::retry::{Access, BACKOFF, Retry, at_least, hedge};
-use crate::room::wrong_reply;
 use crate::token::{Refusals, blame_source};
-use crate::{Client, ClusterMap, Draft, Error, LocalCopy, RoomInfo, Route};
-
-impl Client {
-    /// A room's owner, replicas, offsets, options and description, as its owner says.
-    ///
-    /// # Errors
-    /// `not_found`, [`Error::Deadline`].
-    pub async fn room_info(&self, room: &RoomName) -> Result<RoomInfo, Error> {
-        let (url, body) = self.get_any(&format!("/v1/rooms/{}", room.in_path()), &[]).await?;
-        json(&url, &body)
-    }
-
-    /// Deletes a room and all its messages, without a socket.
-    ///
-    /// # Errors
-    /// As [`Room::delete`](crate::Room::delete).
-    pub async fn delete_room(&self, room: &RoomName) -> Result<(), Error> {
-        match self.command(Method::DELETE, room, "", &Command::Delete(RoomRef::default())).await? {
-            Reply::Delete => Ok(()),
-            other => Err(wrong_reply("delete", &other)),
-        }
-    }
-
-    /// Appends messages, all or none, without a socket: for rooms that are used now and then.
-    ///
-    /// # Errors
-    /// As [`Room::publish`](crate::Room::publish).
-    pub async fn publish(&self, room: &RoomName, drafts: Vec<Draft>) -> Result<PublishOk, Error> {
-        let (room_ref, messages) =
-            (RoomRef::default(), drafts.into_iter().map(Draft::into_message).collect());
-        let publish = Command::Publish(Publish {
-            room: room_ref,
-            messages,
-            expect: None,
-            hold_ms: None,
-            timeout_ms: None,
-        });
-        match self.command(Method::POST, room, "/messages", &publish).await? {
-            Reply::Publish(ok) => Ok(ok),
-            other => Err(wrong_reply("publish", &other)),
-        }
-    }
-
-    /// Nodes and shards, as the first seed that answers sees them.
-    ///
-    /// # Errors
-    /// [`Error::Deadline`].
-    pub async fn cluster_map(&self) -> Result<ClusterMap, Error> {
-        let (url, body) = self.get_any("/v1/cluster", &[]).await?;
-        json(&url, &body)
-    }
-
-    /// What the node at this URL says of itself and the cluster. With `relay_to`, it asks that node instead.
-    ///
-    /// # Errors
-    /// [`Error::Unreachable`] and the like: nothing is retried.
-    pub async fn report_of(
-        &self,
-        node: &str,
-        relay_to: Option<roomkeeper_types::NodeId>,
-    ) -> Result<crate::NodeReport, Error> {
-        let query = relay_to.map(|other| ("node", other.0.to_string()));
-        let url = at(&parse_base(node)?, "/v1/cluster", query.as_slice());
-        json(&url, &self.get(&url).await?)
-    }
-
-    /// Whether that node says it is ready, and what it says otherwise.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the node's words, [`Error::Unreachable`].
-    pub async fn ready(&self, node: &str) -> Result<(), Error> {
-        self.get(&at(&parse_base(node)?, "/readyz", &[])).await.map(drop)
-    }
-
-    /// A node's own copy of a room; `None` if the node has no replica of it.
-    ///
-    /// # Errors
-    /// [`Error::Unreachable`] and the like: nothing is retried.
-    pub async fn local_copy(&self, node: &str, room: &RoomName) -> Result<Option<LocalCopy>, Error> {
-        let query = [("replica", "local".to_owned())];
-        let url = at(&parse_base(node)?, &format!("/v1/rooms/{}", room.in_path()), &query);
-        match self.get(&url).await {
-            Ok(body) => json(&url, &body).map(Some),
-            Err(error) if is_not_found(&error) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// A node's own copy of a room, for a node whose URL may be unreachable from here. A seed then relays the request.
-    ///
-    /// # Errors
-    /// As [`Client::local_copy`].
-    pub async fn copy_at(
-        &self,
-        node: &crate::NodeEntry,
-        room: &RoomName,
-    ) -> Result<Option<LocalCopy>, Error> {
-        let direct = self.local_copy(&node.url, room).await;
-        if matches!(&direct, Ok(Some(copy)) if copy.node == node.node) {
-            return direct;
-        }
-        let query = [("replica", "local".to_owned()), ("node", node.node.0.to_string())];
-        for seed in self.seeds.iter() {
-            let url = at(seed, &format!("/v1/rooms/{}", room.in_path()), &query);
-            match self.get(&url).await {
-                Ok(body) => return json(&url, &body).map(Some),
-                Err(error) if is_not_found(&error) => return Ok(None),
-                Err(error) => tracing::debug!(%error, node = %node.node, "a seed did not relay to a node"),
-            }
-        }
-        direct
-    }
-
-    /// Has a room's command carried out.
-    async fn command(
-        &self,
-        method: Method,
-        room: &RoomName,
-        what: &str,
-        command: &Command,
-    ) -> Result<Reply, Error> {
-        let body = if method == Method::DELETE { Bytes::new() } else { encode_command_json(command) };
-        let path = format!("/v1/rooms/{}{what}", room.in_path());
-        let answer = self.send_any(Purpose::Write, method, &path, &body).await?;
-        reply_to(command.kind(), &answer)
-    }
-}
-
-/// Reads the answer to a command.
-pub(crate) fn reply_to(kind: CommandKind, (url, body): &(Url, Bytes)) -> Result<Reply, Error> {
-    decode_reply_json(kind, body).map_err(|error| unreadable(url, error))
-}
-
-fn is_not_found(error: &Error) -> bool {
-    match error {
-        Error::Server(error) => error.code == ErrorCode::NotFound,
-        Error::Refused { status, .. } => *status == StatusCode::NOT_FOUND.as_u16(),
-        _ => false,
-    }
-}
+use crate::{Client, Error, Route};
 
 /// Slowest supported link, in bytes a second. A request gets as much longer as its body takes on it, since nobody reports how
 /// much of the body is sent.
@@ -193,6 +53,16 @@ impl Client {
             None => ask(base).boxed(),
         })
         .await
+    }
+
+    /// Reads the answer of [`Client::get_any`] as JSON.
+    pub(crate) async fn get_json<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, String)],
+    ) -> Result<T, Error> {
+        let (url, body) = self.get_any(path, query).await?;
+        json(&url, &body)
     }
 
     /// Has a command carried out, sent to one seed after the other: it may be carried out twice.
@@ -230,6 +100,14 @@ impl Client {
                 Err(error) => return Err(error.into_unknown()),
             }
         }
+    }
+
+    /// Sends a room's command [once](Client::send_once), because a repetition could undo another client's change.
+    pub(crate) async fn change_once(&self, room: &RoomName, command: &Command) -> Result<Reply, Error> {
+        // A description's `meta` is written into the body as it is.
+        validate(command, &Limits::default())?;
+        let path = format!("/v1/rooms/{}/{}", room.in_path(), command.name());
+        reply_to(command.kind(), &self.send_once(Method::POST, &path, encode_command_json(command)).await?)
     }
 
     /// A seed that answers, and accepts this client's token.
@@ -389,6 +267,11 @@ pub(crate) fn at(base: &Url, path: &str, query: &[(&str, String)]) -> Url {
         url.query_pairs_mut().extend_pairs(query);
     }
     url
+}
+
+/// Reads the answer to a command.
+pub(crate) fn reply_to(kind: CommandKind, (url, body): &(Url, Bytes)) -> Result<Reply, Error> {
+    decode_reply_json(kind, body).map_err(|error| unreadable(url, error))
 }
 
 /// Reads an answer of JSON.

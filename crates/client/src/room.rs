@@ -17,6 +17,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use crate::feed::Flow;
 use crate::handle::{Answer, Handle, Op, Waiter, Way};
 use crate::item::all;
+use crate::publish::publish_of;
 use crate::{
     Client, Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot,
 };
@@ -389,15 +390,9 @@ impl Room {
         expect: Option<Offset>,
         hold_ms: Option<u64>,
     ) -> Result<PublishTicket, Error> {
-        if drafts.array_windows().any(|[one, next]| one.attributes.kind != next.attributes.kind) {
-            let text = "drafts: expected only messages, only edits or only redactions";
-            return Err(current::Error::bad_request(text).into());
-        }
-        let messages = drafts.into_iter().map(Draft::into_message).collect();
+        let command = Command::Publish(Publish { expect, hold_ms, ..publish_of(drafts)? });
         let permit = self.window.clone().acquire_owned().await.map_err(|_| Error::Stopped)?;
         let (waiter, answer) = Waiter::new(Some(permit));
-        let room = RoomRef::default();
-        let command = Command::Publish(Publish { room, messages, expect, hold_ms, timeout_ms: None });
         self.handle.send(Op::Call { command, waiter, once: false }).await?;
         Ok(PublishTicket::new(answer))
     }

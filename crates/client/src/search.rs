@@ -1,7 +1,7 @@
 //! Finds messages by their text. docs/search.md specifies queries.
 
 use reqwest::Method;
-use roomkeeper_protocol::{self as current, Command, CommandKind, Has, Reply, RoomRef, encode_command_json};
+use roomkeeper_protocol::{self as protocol, Command, CommandKind, Has, Reply, RoomRef, encode_command_json};
 use roomkeeper_types::{LifeId, MessageId, RoomName, Timestamp, UserId};
 
 use crate::item::all;
@@ -60,7 +60,7 @@ impl SearchQuery {
 
     /// The request's path names the room.
     fn into_command(self) -> Command {
-        Command::Search(Box::new(current::Search {
+        Command::Search(Box::new(protocol::Search {
             room: RoomRef::default(),
             q: self.text,
             prefix: self.prefix,
@@ -92,8 +92,8 @@ pub struct Hit {
     pub snippet: Vec<String>,
 }
 
-impl From<current::Hit> for Hit {
-    fn from(current::Hit { room, life, message, snippet }: current::Hit) -> Self {
+impl From<protocol::Hit> for Hit {
+    fn from(protocol::Hit { room, life, message, snippet }: protocol::Hit) -> Self {
         Self { room, life, message: message.into(), snippet }
     }
 }
@@ -173,7 +173,7 @@ impl Search {
         self.is_incomplete
     }
 
-    async fn request(&self) -> Result<current::SearchOk, Error> {
+    async fn request(&self) -> Result<protocol::SearchOk, Error> {
         let (purpose, path) = match &self.query.room {
             Some(room) => (Purpose::Read, format!("/v1/rooms/{}/search", room.in_path())),
             None => (Purpose::List, "/v1/search".to_owned()),

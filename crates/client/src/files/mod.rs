@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use reqwest::{Response, Url};
 use roomkeeper_net::Backoff;
-use roomkeeper_protocol::{Cause, Command, ErrorCode, Publish, PublishOk, RoomRef, validate};
+use roomkeeper_protocol::{Cause, Command, ErrorCode, PublishOk, validate};
 use roomkeeper_types::{Attachment, LifeId, MessageId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use crate::publish::publish_of;
 use crate::rest::at;
 use crate::retry::{BACKOFF, at_least};
 use crate::{Client, Draft, Error, Room};
@@ -100,14 +101,7 @@ impl Room {
     /// Refuses a message that the server would refuse for its form, before any bytes are sent.
     async fn check_before_upload(&self, draft: Draft) -> Result<(), Error> {
         let hello = self.connect().await?;
-        let publish = Publish {
-            room: RoomRef::default(),
-            messages: vec![draft.into_message()],
-            expect: None,
-            hold_ms: None,
-            timeout_ms: None,
-        };
-        Ok(validate(&Command::Publish(publish), &hello.limits.requests)?)
+        Ok(validate(&Command::Publish(publish_of(vec![draft])?), &hello.limits.requests)?)
     }
 
     /// A handle that has joined names a life, so that its upload cannot bring a deleted room back. The publish decides whether that

@@ -113,6 +113,19 @@ async fn list_sends_each_part_of_its_query() {
 }
 
 #[tokio::test]
+async fn each_kind_of_draft_has_its_route_and_mixed_kinds_are_not_sent() {
+    let node = Node::start(&[(200, r#"{"epoch":1,"offsets":[1],"duplicates":[false]}"#)]).await;
+    let (client, target, data) = (node.client(|_| {}), UUID.parse().unwrap(), Data::json_string("x"));
+    let drafts = vec![Draft::message(data.clone()), Draft::edit(target, data), Draft::redaction(target)];
+    for draft in drafts.clone() {
+        client.publish(&room(), vec![draft]).await.unwrap();
+    }
+    assert_eq!(client.publish(&room(), drafts).await.unwrap_err().code(), Some(ErrorCode::BadRequest));
+    let lines: Vec<_> = node.asked().into_iter().map(|(line, _)| line).collect();
+    assert_eq!(lines, ["messages", "edit", "redact"].map(|route| format!("POST /v1/rooms/general/{route}")));
+}
+
+#[tokio::test]
 async fn unknown_and_rate_limited_are_asked_again_and_a_no_is_not() {
     let error =
         |code: &str, retry| format!(r#"{{"error":{{"code":"{code}","message":"m","retry":{retry}}}}}"#);
