@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result};
 use reqwest::Url;
 use roomkeeper_auth::{Claims, SigningKey};
-use roomkeeper_client::ClientConfig;
+use roomkeeper_client::{ClientConfig, Route};
 use serde_json::{Value, json};
 
 /// Variable that a node reads the key of tokens from.
@@ -59,9 +59,9 @@ fn sign(claims: Value) -> Result<String> {
     Ok(key.sign(&KEY_ID.parse()?, &claims)?)
 }
 
-/// The settings of a client that starts from these URLs.
+/// The settings of a client that starts from these URLs, and follows redirects to the owners.
 pub(crate) fn config<U: Into<String>>(urls: impl IntoIterator<Item = U>) -> ClientConfig {
-    let mut config = ClientConfig::new(urls);
+    let mut config = ClientConfig { route: Route::Redirect, ..ClientConfig::new(urls) };
     if config.urls.iter().any(|url| is_off_loopback(url)) {
         // Who has none is told so by the first node.
         config.token = token().ok().map(Into::into);

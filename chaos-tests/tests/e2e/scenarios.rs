@@ -17,8 +17,8 @@ use roomkeeper_bench::read_back::read_log;
 use roomkeeper_client::protocol::{Data, ErrorCode, RoomOptions};
 use roomkeeper_client::types::{MessageId, RoomName};
 use roomkeeper_client::{
-    Client, ClientConfig, Connection, ConnectionState, Delivery, Entry, GapReason, Outbox, Receipt, Route,
-    Timeline, TimelineStatus, ViewSnapshot, ViewStatus, message,
+    Client, ClientConfig, Connection, ConnectionState, Delivery, Entry, GapReason, Outbox, Receipt, Timeline,
+    TimelineStatus, ViewSnapshot, ViewStatus, message,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -434,8 +434,6 @@ impl Player {
 fn through(link: &ClientLink) -> Result<ClientConfig> {
     let mut config = ClientConfig::new([link.url()]);
     config.user = Some("ann".parse()?);
-    // Not around the link.
-    config.route = Route::Proxy;
     Ok(config)
 }
 

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use roomkeeper_client::types::{Token, UserId};
-use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, Roots, TokenSource};
+use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, Roots, Route, TokenSource};
 use roomkeeper_tls::Certificate;
 
 use self::credentials::Login;
@@ -106,7 +106,7 @@ impl ConnectArgs {
         }
     }
 
-    /// The settings of a client that starts from these URLs.
+    /// The settings of a client that starts from these URLs. It follows redirects, so `tail` reports each change of the room's owner.
     pub fn config(&self) -> ClientConfig {
         let urls = self.urls.iter().map(|url| url.trim_end_matches('/'));
         let login = || {
@@ -114,7 +114,7 @@ impl ConnectArgs {
             Some(TokenSource::fresh(move || login.clone().token(roots.clone())))
         };
         let token = self.token.as_ref().map(|token| token.secret().to_owned().into()).or_else(login);
-        ClientConfig { token, roots: self.roots(), ..ClientConfig::new(urls) }
+        ClientConfig { token, roots: self.roots(), route: Route::Redirect, ..ClientConfig::new(urls) }
     }
 
     /// Whether all URLs are encrypted. Then nothing may be sent in the clear either.

@@ -18,6 +18,8 @@ const RATE_BACKOFF: Backoff = Backoff::new(RATE_PAUSE, Duration::from_millis(1_6
 pub(crate) struct Outgoing<W> {
     pub(crate) request: Request,
     pub(crate) origin: Origin<W>,
+    /// Its place among the commands that were pushed.
+    place: u64,
 }
 
 /// Who made a command.
@@ -33,13 +35,13 @@ pub(crate) enum Origin<W> {
 impl<W> Outgoing<W> {
     /// The session's own command.
     pub(crate) fn own(command: Command) -> Self {
-        Self { request: Request { id: 0, command }, origin: Origin::Session }
+        Self { request: Request { id: 0, command }, origin: Origin::Session, place: 0 }
     }
 
     /// A caller's command.
     pub(crate) fn call(command: Command, waiter: W, deadline: Instant, once: bool) -> Self {
         let origin = Origin::Call { waiter, deadline, sent_before: false, once };
-        Self { request: Request { id: 0, command }, origin }
+        Self { request: Request { id: 0, command }, origin, place: 0 }
     }
 
     /// Whether it is sent on one connection only.
@@ -100,6 +102,7 @@ pub(crate) struct Calls<W> {
     /// Sent on this connection and unanswered.
     sent: VecDeque<Outgoing<W>>,
     next_id: CommandId,
+    pushed: u64,
     paused_until: Option<Instant>,
     /// Pauses since a command last succeeded.
     pauses: u32,
@@ -115,6 +118,7 @@ impl<W> Calls<W> {
             outbox: VecDeque::new(),
             sent: VecDeque::new(),
             next_id: 1,
+            pushed: 0,
             paused_until: None,
             pauses: 0,
             suspended: Vec::new(),
@@ -124,7 +128,8 @@ impl<W> Calls<W> {
 
     /// Adds a command behind all others.
     pub(crate) fn push(&mut self, entry: Outgoing<W>) {
-        self.outbox.push_back(entry);
+        self.pushed += 1;
+        self.outbox.push_back(Outgoing { place: self.pushed, ..entry });
     }
 
     /// A connection begins, with the session's own commands in front. Returns how many publishes will be
@@ -141,8 +146,10 @@ impl<W> Calls<W> {
     /// The connection is over: callers' commands are unsent again, in their order; the session's own are
     /// dropped. Returns the callers whose commands were sent and must not be sent again.
     pub(crate) fn end(&mut self) -> Vec<W> {
-        let all = self.sent.drain(..).chain(std::mem::take(&mut self.outbox));
-        let (lost, unsent): (VecDeque<_>, VecDeque<_>) = all.partition(Outgoing::is_used_up);
+        let mut all: Vec<_> = self.sent.drain(..).chain(self.outbox.drain(..)).collect();
+        // A command that came back precedes the later ones that are still unanswered.
+        all.sort_by_key(|entry| entry.place);
+        let (lost, unsent): (VecDeque<_>, VecDeque<_>) = all.into_iter().partition(Outgoing::is_used_up);
         self.outbox = unsent.into_iter().filter(Outgoing::is_call).collect();
         for entry in &mut self.outbox {
             entry.request.id = 0;
@@ -165,8 +172,11 @@ impl<W> Calls<W> {
     }
 
     /// Any command may overtake a suspended read. Only those that keep the session and its subscription going overtake a write.
+    ///
+    /// A `join` or `leave` waits for the publishes in flight: after an unknown result, it would let later ones overtake them. Only `life`
+    /// overtakes it, because refused publishes wait for that reply.
     fn next_position(&self) -> Option<usize> {
-        use CommandKind::{Commit, Credit, Heartbeat, Hello, Unwatch, Watch};
+        use CommandKind::{Commit, Credit, Heartbeat, Hello, Join, Leave, Life, Unwatch, Watch};
         let mut is_behind_write = false;
         for (position, entry) in self.outbox.iter().enumerate() {
             let kind = entry.request.command.kind();
@@ -176,6 +186,10 @@ impl<W> Calls<W> {
                     return None;
                 }
                 is_behind_write |= Access::of(kind) == Access::Write;
+            } else if matches!(kind, Join | Leave) && self.sent.iter().any(Outgoing::is_publish) {
+                return self.outbox.iter().position(|entry| {
+                    entry.request.command.kind() == Life && !self.suspended.contains(&Life)
+                });
             } else if !is_behind_write || matches!(kind, Hello | Heartbeat | Credit | Commit) {
                 return Some(position);
             }
@@ -193,14 +207,20 @@ impl<W> Calls<W> {
         self.suspended.clear();
     }
 
+    /// The connection's next number, unless all are used up.
+    pub(crate) fn take_id(&mut self) -> Option<CommandId> {
+        let id = self.next_id;
+        self.next_id = id.checked_add(1)?;
+        Some(id)
+    }
+
     /// Takes the next command to send; give it back with [`Calls::sent`].
     pub(crate) fn next(&mut self, now: Instant) -> Option<Outgoing<W>> {
         if self.paused_until.is_some_and(|until| now < until) || self.is_exhausted() {
             return None;
         }
         let mut entry = self.outbox.remove(self.next_position()?)?;
-        entry.request.id = self.next_id;
-        self.next_id += 1;
+        entry.request.id = self.take_id()?;
         if let Origin::Call { sent_before, .. } = &mut entry.origin {
             *sent_before = true;
         }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
 use roomkeeper_tls::Roots;
 use roomkeeper_types::{MessageId, RoomName, UserId};
 use tokio::sync::{broadcast, watch};
 
-use crate::dial::{Targets, are_encrypted, parse_base};
-use crate::driver::Lives;
-use crate::handle::Handle;
+use crate::dial::{are_encrypted, parse_base};
+use crate::driver::{Lives, Pool, Role};
 use crate::protocol::Codec;
 use crate::retry::Budget;
 use crate::{Connection, Error, Room, TokenSource, driver};
@@ -38,11 +38,12 @@ impl TcpUserTimeout for reqwest::ClientBuilder {}
 /// node answers: for what is not worth a socket.
 #[derive(Debug, Clone)]
 pub struct Client {
-    config: Arc<ClientConfig>,
+    pub(crate) config: Arc<ClientConfig>,
     pub(crate) seeds: Arc<[Url]>,
     pub(crate) http: reqwest::Client,
-    metrics: Arc<Metrics>,
+    pub(crate) metrics: Arc<Metrics>,
     pub(crate) budget: Arc<Budget>,
+    pub(crate) sockets: Arc<Mutex<Pool>>,
     /// Tells all windows the room and root of each thread that one of them has marked as read.
     pub(crate) thread_marks: broadcast::Sender<(RoomName, MessageId)>,
     /// A node's latest refusal of an HTTP request.
@@ -62,7 +63,7 @@ impl Client {
         config.window = config.window.clamp(1, WINDOW_MAX);
         config.buffer = config.buffer.max(1);
         // Only a proxy serves the cluster under a path.
-        if seeds.iter().any(|seed| seed.path() != "/") {
+        if config.route != Route::Shared && seeds.iter().any(|seed| seed.path() != "/") {
             config.route = Route::Proxy;
         }
         let http = crate::http_builder()
@@ -83,24 +84,25 @@ impl Client {
             http,
             metrics: Arc::default(),
             budget: Arc::default(),
+            sockets: Arc::default(),
             thread_marks: broadcast::Sender::new(THREAD_MARKS_MAX),
             http_refusals: watch::Sender::default(),
         })
     }
 
-    /// Returns a client for another user, which shares this one's settings and counters.
+    /// Returns a client for another user, which shares this one's settings and counters, but no socket.
     #[must_use]
     pub fn as_user(&self, user: UserId) -> Self {
         let config = ClientConfig { user: Some(user), ..self.config.as_ref().clone() };
         // One user's rate limit must not delay another.
-        Self { config: Arc::new(config), budget: Arc::default(), ..self.clone() }
+        Self { config: Arc::new(config), budget: Arc::default(), sockets: Arc::default(), ..self.clone() }
     }
 
-    /// Returns a client with this token, or without one, which shares this one's other settings and its counters.
+    /// Returns a client with this token, or without one, which shares this one's other settings and its counters, but no socket.
     #[must_use]
     pub fn with_token(&self, token: Option<TokenSource>) -> Self {
         let config = ClientConfig { token, ..self.config.as_ref().clone() };
-        Self { config: Arc::new(config), ..self.clone() }
+        Self { config: Arc::new(config), sockets: Arc::default(), ..self.clone() }
     }
 
     /// The settings.
@@ -115,7 +117,7 @@ impl Client {
         &self.metrics
     }
 
-    /// A room. Each call makes a handle with a socket of its own, starting at a random seed.
+    /// A room. Each call makes a handle with its own session, so clone a handle to use it in several places.
     ///
     /// # Panics
     /// Outside a tokio runtime, as the room is served by a task.
@@ -124,23 +126,11 @@ impl Client {
         self.open(name, Lives::Continuing(None), watch::Sender::default())
     }
 
-    /// A room that reports the state of its socket to `connection`.
+    /// A room that reports the state of its connection to `connection`.
     pub(crate) fn open(&self, name: RoomName, lives: Lives, connection: watch::Sender<Connection>) -> Room {
         let told = connection.subscribe();
-        let handle = self.open_socket(Some(name.clone()), lives, connection);
+        let handle = driver::spawn(self.clone(), Role::Room(name.clone(), lives), connection);
         Room::new(self.clone(), name, handle, told)
-    }
-
-    /// Without a room, the socket is multiplexed, and serves only watches that name their room.
-    pub(crate) fn open_socket(
-        &self,
-        room: Option<RoomName>,
-        lives: Lives,
-        connection: watch::Sender<Connection>,
-    ) -> Handle {
-        let targets = Targets::new(self.seeds.to_vec(), &mut rand::rng());
-        let (config, metrics) = (self.config.clone(), self.metrics.clone());
-        driver::spawn(config, metrics, self.budget.clone(), targets, room, lives, connection)
     }
 }
 
@@ -154,26 +144,30 @@ fn redirects() -> Policy {
     })
 }
 
-/// How a node that does not own the room should answer (`?route=` of the contract).
+/// How a room reaches its owner. All routes but the first give each room handle a socket.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Route {
-    /// With a `307` to the owner, which the client follows. If it cannot reach the owner's URL, it asks for a relay.
+    /// The client's rooms share one socket to any node, which relays. A socket carries up to 1,000 rooms, and each name once. Further
+    /// handles share the next socket.
     #[default]
+    Shared,
+    /// The client follows a `307` to the owner. That saves a hop, and each room has a socket's whole rates. If the client cannot reach
+    /// the owner's URL, it asks for a relay.
     Redirect,
-    /// With one push that names the owner, as browsers need it.
+    /// A node names the owner in a push, as browsers need it.
     Frame,
-    /// By relaying: the client needs to reach no other address.
+    /// Any node relays, so the client needs to reach no other address.
     Proxy,
 }
 
 impl Route {
-    /// The value of the query parameter.
+    /// The value of a room socket's parameter `route`. A room that has to leave a shared socket asks for a relay.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Redirect => "redirect",
             Self::Frame => "frame",
-            Self::Proxy => "proxy",
+            Self::Proxy | Self::Shared => "proxy",
         }
     }
 }
@@ -195,13 +189,13 @@ pub struct ClientConfig {
     pub token: Option<TokenSource>,
     /// The subprotocol.
     pub codec: Codec,
-    /// How a socket gets to a room's owner. With a path in a URL it is always [`Route::Proxy`].
+    /// How a room reaches its owner. With a path in a URL, [`Route::Proxy`] replaces the routes that redirect.
     pub route: Route,
     /// Publishes of one [`Room`](crate::Room) that may be unanswered at a time, 1 to 65,536. When as many
     /// are, `publish` waits.
     pub window: usize,
-    /// Pushes of one subscription that may wait for its reader, at least 1. When as many do, the socket is
-    /// not read, and the server goes on from the log once it is again.
+    /// Pushes of one subscription that may wait for its reader, at least 1. A [`Subscription`](crate::Subscription) says what
+    /// happens beyond that.
     pub buffer: usize,
     /// From a call to its answer, over all retries and reconnects. After it the call fails with
     /// [`Error::Deadline`](crate::Error::Deadline). A publish that waits behind others has as long from the answer to the one
@@ -216,7 +210,7 @@ pub struct ClientConfig {
     /// something, and so does what it takes of a frame that is sent to it: none of these limits ends a slow transfer.
     pub idle_timeout: Duration,
     /// Replaces `idle_timeout` while calls wait for an answer, so that a stopped owner costs no more than its failover. A server that
-    /// answers the ping may take longer over the calls. If a room gives a node up and then reaches it again, the node was only slow,
+    /// answers the ping may take longer over the calls. If a socket gives a node up and then reaches it again, the node was only slow,
     /// and gets twice the time for a minute.
     pub answer_timeout: Duration,
     /// Redirects followed in a row before the client goes back to the seeds.
@@ -265,7 +259,7 @@ pub struct Metrics {
 /// The counters at one moment, each since the client was made.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Room sockets opened.
+    /// Sockets opened.
     pub connects: u64,
     /// Of these, the ones opened because an earlier one ended.
     pub reconnects: u64,

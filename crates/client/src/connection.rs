@@ -1,8 +1,8 @@
-//! The state of a room's socket, for applications that show it.
+//! The state of a room's connection, for applications that show it.
 
 use crate::Error;
 
-/// The state of a room's socket. A [`watch`](tokio::sync::watch) channel has the latest state only; `losses` tells of
+/// The state of a room's connection: its socket, or its part of a shared one. A [`watch`](tokio::sync::watch) channel has the latest state only; `losses` tells of
 /// those before.
 #[derive(Debug, Clone, Default)]
 pub struct Connection {
@@ -12,7 +12,7 @@ pub struct Connection {
     pub losses: u64,
 }
 
-/// What a room's socket does.
+/// What a room's connection does.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub enum ConnectionState {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roomkeeper_protocol::{Commit, From, Item, Join, JoinOk, Member, PresencePush, RoomRef, Seen};
-use roomkeeper_types::{LifeId, Offset};
+use roomkeeper_types::{Epoch, LifeId, Offset};
 use tokio::time::Instant;
 
 use crate::resume::Resume;
@@ -53,6 +53,13 @@ impl Feed {
             self.roster.get_or_insert_default().joined(ok.epoch, now);
         }
         Ok(())
+    }
+
+    /// The node has continued the subscription at the owner of this epoch.
+    pub(crate) fn resumed(&mut self, epoch: Epoch, now: Instant) {
+        if let Some(roster) = &mut self.roster {
+            roster.joined(epoch, now);
+        }
     }
 
     /// Starts again in a life whose log differs from `fork` on.
@@ -156,8 +163,8 @@ impl Feed {
     }
 }
 
-/// How many unread messages the server may send to a consumer that has set no credit.
-const WINDOW: u64 = 1_024;
+/// How many unread messages the server may send to a consumer, or on a shared socket, if the subscriber has set no credit.
+pub(crate) const WINDOW: u64 = 1_024;
 
 /// Flow control: what allows the server to send more messages. Each offset here is inclusive, and 0 means no message.
 #[derive(Debug)]

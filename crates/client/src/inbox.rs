@@ -1,10 +1,11 @@
-//! The live list of a user's rooms, on two sockets: one for the user's notices, and a multiplexed one for all summaries.
+//! The live list of a user's rooms. It reads the user's notices, and watches all summaries on the client's shared socket.
 //!
 //! Lists and notices only name rooms to watch. The summary decides whether the user has a grant, so their order does not matter.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -14,7 +15,7 @@ use roomkeeper_types::{Action, RoomName, Timestamp, UserId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::driver::Lives;
+use crate::driver::SharedSocket;
 use crate::handle::Handle;
 use crate::retry::{RECHECK, at_least};
 use crate::summary::Summaries;
@@ -22,6 +23,8 @@ use crate::{Badge, Client, Error, Notice, Summary, SummarySnapshot, ViewStatus};
 
 /// As many as a server allows on one socket by default.
 const ROOMS_MAX: usize = 10_000;
+/// The defaults, spelled as no room handle spells them. A node tells a socket's watches apart by this text, so neither ends the other's.
+const SUMMARY_ARGS: &str = "{}";
 /// Before a list is repeated, and before the first one stops waiting for the notices.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -82,8 +85,8 @@ impl Client {
     /// # Errors
     /// `unauthorized`; [`Error::Deadline`].
     pub async fn inbox(&self) -> Result<watch::Receiver<Inbox>, Error> {
-        let socket = self.open_socket(None, Lives::One(None), watch::Sender::default());
-        let hello = socket.connect().await?;
+        let socket = self.shared_socket();
+        let hello = socket.handle.connect().await?;
         let (shown, inbox) = watch::channel(Inbox::default());
         let (found, findings) = mpsc::channel(1);
         let discovery = Discovery { client: self.clone(), user: hello.user, found };
@@ -187,7 +190,7 @@ impl Discovery {
 
 /// Keeps the summaries of the rooms that were found.
 struct Watches {
-    socket: Handle,
+    socket: Arc<SharedSocket>,
     shown: watch::Sender<Inbox>,
     /// `None`: the room's watch has ended.
     updates: SelectAll<BoxStream<'static, (RoomName, Option<SummarySnapshot>)>>,
@@ -233,7 +236,8 @@ impl Watches {
             let text = format!("an inbox holds at most {ROOMS_MAX} rooms: list the granted rooms instead");
             return Err(roomkeeper_protocol::Error::new(ErrorCode::TooLarge, text).into());
         }
-        let snapshots = watch_patiently(self.socket.clone(), room.clone(), is_granted).flatten_stream();
+        let snapshots =
+            watch_patiently(self.socket.handle.clone(), room.clone(), is_granted).flatten_stream();
         let (updates, abort) = stream::abortable(snapshots.map(Some).chain(stream::iter([None])));
         self.updates.push(stream::repeat(room.clone()).zip(updates).boxed());
         self.by_room.insert(room.clone(), abort);
@@ -313,7 +317,7 @@ fn refusal(error: Error) -> Summaries {
 
 async fn await_owner(socket: &Handle, room: &RoomName) -> Result<Summaries, Error> {
     loop {
-        match socket.watch_summary(Some(room.clone()), None).await {
+        match socket.watch_summary(Some(room.clone()), Some(SUMMARY_ARGS.into())).await {
             Err(error @ Error::Deadline { .. }) => tracing::debug!(%room, %error, "no summary yet"),
             result => return result,
         }
@@ -331,7 +335,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn refused_line_returns_unless_its_grant_has_ended() {
         for (is_granted, expected) in [(true, &[false, true][..]), (false, &[false])] {
-            let (socket, mut ops) = Handle::new(1, std::sync::Arc::default());
+            let (socket, mut ops) = Handle::new(1, Arc::default());
             tokio::spawn(async move {
                 for is_allowed in [false, false, true] {
                     let Some(Op::Watch { shown, waiter, .. }) = ops.recv().await else { return };

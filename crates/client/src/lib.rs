@@ -41,12 +41,12 @@
 //!
 //! [`Room::publish_with_files`] attaches files to a message. [`Client::download`] and [`Client::links`] read them.
 //!
-//! This crate does not yet join many rooms on one socket.
+//! A client's rooms share a socket, unless its [`Route`] leads each to its owner.
 
 // `session` is the protocol's state, without a socket or a clock. `feed` is a subscription's state: its credit, its position (`resume`)
-// and the room's presence (`roster`). `driver` is the task that owns a socket and performs the session's effects. `dial` opens sockets
-// and follows redirects, and `silence` detects servers that have stopped answering. `outbox` and `copy` are built on rooms, and
-// `timeline` and `window` are views of a copy.
+// and the room's presence (`roster`). `driver` is the task that connects a session and performs its effects, also on a shared socket.
+// `dial` opens sockets and follows redirects, and `silence` detects servers that have stopped answering. `outbox` and
+// `copy` are built on rooms, and `timeline` and `window` are views of a copy.
 
 mod calls;
 mod client;

@@ -93,24 +93,24 @@ impl Link {
     }
 
     /// A request in the socket's subprotocol.
-    pub(crate) fn encode(&self, request: &Request) -> Frame {
-        self.codec.encode_request(request)
-    }
-
-    /// Adds a frame to what is written next. Call only while [`Link::is_writable`].
-    pub(crate) fn write(&mut self, frame: Frame) -> Result<(), Error> {
-        let message = match frame {
+    pub(crate) fn encode(&self, request: &Request) -> Result<Message, Error> {
+        match self.codec.encode_request(request) {
             Frame::Text(text) => Utf8Bytes::try_from(text).map(Message::Text).map_err(|_| {
                 Error::Unreadable { url: "the caller".into(), reason: "data that is no JSON text".into() }
-            })?,
-            Frame::Binary(bytes) => Message::Binary(bytes),
-        };
-        self.push(message)
+            }),
+            Frame::Binary(bytes) => Ok(Message::Binary(bytes)),
+        }
+    }
+
+    /// Adds a message to what is written next. Call only while [`Link::is_writable`].
+    pub(crate) fn write(&mut self, message: Message) -> Result<(), Error> {
+        self.unflushed = true;
+        self.ws.start_send_unpin(message).map_err(|error| self.ended(&error))
     }
 
     /// Asks the server for a sign of life.
     pub(crate) fn ping(&mut self) -> Result<(), Error> {
-        if self.is_writable()? { self.push(Message::Ping(Bytes::new())) } else { Ok(()) }
+        if self.is_writable()? { self.write(Message::Ping(Bytes::new())) } else { Ok(()) }
     }
 
     /// Waits until something has happened, and flushes what was written meanwhile. With `read` false the
@@ -185,11 +185,6 @@ impl Link {
             Poll::Ready(None) => Poll::Ready(Err(self.dropped())),
             Poll::Pending => Poll::Pending,
         }
-    }
-
-    fn push(&mut self, message: Message) -> Result<(), Error> {
-        self.unflushed = true;
-        self.ws.start_send_unpin(message).map_err(|error| self.ended(&error))
     }
 
     fn sort(&mut self, message: Message) -> Option<Io> {

@@ -14,17 +14,16 @@ use roomkeeper_protocol::{
 use roomkeeper_types::{ConsumerId, Life, MessageId, Offset, RoomName, UserId};
 use tokio::sync::{Semaphore, mpsc, watch};
 
-use crate::feed::Flow;
+use crate::feed::{Flow, WINDOW};
 use crate::handle::{Answer, Handle, Op, Waiter, Way};
 use crate::item::all;
 use crate::publish::publish_of;
 use crate::{
-    Client, Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot,
+    Client, Connection, Draft, Error, LogPage, NewRoom, Route, SubscribeOptions, Subscription, ViewSnapshot,
 };
 
-/// One room: a socket to its owner, wherever that is. Cheap to clone; all clones share the socket, which
-/// is opened with the first call and closed when the last clone, the subscription and the views are gone and every
-/// call is answered.
+/// One room. Cheap to clone; all clones share one session. It connects with the first call, as [`Route`] says, and ends when the last
+/// clone, the subscription and the views are gone and every call is answered. A shared socket closes with its last room.
 ///
 /// A handle is bound to the room that it joined, and follows it through a restore. After [`Error::Recreated`], open another one.
 ///
@@ -51,7 +50,7 @@ impl Room {
         Self { client, name, handle, window, connection }
     }
 
-    /// How the room's socket is, now and from now on.
+    /// How the room's connection is, now and from now on.
     #[must_use]
     pub fn connection(&self) -> watch::Receiver<Connection> {
         self.connection.clone()
@@ -183,7 +182,11 @@ impl Room {
     /// The server's definite no (`trimmed`, `forbidden`, …), [`Error::Deadline`],
     /// [`Error::AlreadySubscribed`].
     pub async fn subscribe(&self, options: impl Into<SubscribeOptions>) -> Result<Subscription, Error> {
-        let options = options.into();
+        let mut options = options.into();
+        // A shared socket is read however slow this subscriber is.
+        if self.client.config().route == Route::Shared && options.consumer.is_none() {
+            options.credit.get_or_insert(WINDOW);
+        }
         let (events, receiver) = mpsc::channel(self.client.config().buffer);
         let flow = Flow::new(&options);
         let (tell_read, read) = flow.needs_reads().then(|| watch::channel(Offset(0))).unzip();

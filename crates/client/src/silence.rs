@@ -110,7 +110,10 @@ const SOON: Duration = Duration::from_millis(10);
 /// Looks at what is late or due, one after the other.
 #[derive(Debug)]
 pub(crate) struct Looks {
+    /// The last look, or when somebody began to wait since.
     last: Instant,
+    /// The next look is no later, however often a short wait begins.
+    latest: Instant,
     timer: Pin<Box<Sleep>>,
     /// Whether somebody waits for something.
     busy: bool,
@@ -120,7 +123,7 @@ impl Looks {
     /// Outside a runtime this panics.
     pub(crate) fn new() -> Self {
         let now = Instant::now();
-        Self { last: now, timer: Box::pin(sleep_until(now + BUSY)), busy: false }
+        Self { last: now, latest: now + CALM + BUSY, timer: Box::pin(sleep_until(now + BUSY)), busy: false }
     }
 
     /// Whether somebody waits for something from now on. Returns the time if nobody did so far: what was before says
@@ -141,11 +144,13 @@ impl Looks {
         } else {
             due.map_or(self.last + CALM, |due| due.clamp(self.last + SOON, self.last + CALM))
         };
+        let at = at.min(self.latest);
         if self.timer.deadline() != at {
             self.timer.as_mut().reset(at);
         }
         self.timer.as_mut().await;
         self.last = Instant::now();
+        self.latest = self.last + CALM + BUSY;
         self.last
     }
 }
@@ -257,6 +262,18 @@ mod tests {
         assert_eq!(next(&mut looks, begun, Some(9_000)).await, 2_000);
         assert_eq!(next(&mut looks, begun, Some(2_300)).await, 2_300);
         assert_eq!(next(&mut looks, begun, None).await, 3_300);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn short_waits_in_a_row_do_not_put_off_the_next_look() {
+        let begun = Instant::now();
+        let mut looks = Looks::new();
+        for _ in 0..20 {
+            tokio::time::advance(Duration::from_millis(50)).await;
+            looks.set_busy(true);
+            looks.set_busy(false);
+        }
+        assert_eq!(next(&mut looks, begun, None).await, 1_100);
     }
 
     #[tokio::test(start_paused = true)]

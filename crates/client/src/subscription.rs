@@ -41,7 +41,8 @@ pub enum Event {
     /// The connection was lost and is there again, maybe at another owner. Nothing is missing: the next
     /// items follow the ones before.
     Reconnected(JoinOk),
-    /// The room has moved to another owner, or is about to get one. For information: the client goes there.
+    /// The room has moved to another owner, or is about to get one. For information: the subscription continues. On a shared
+    /// socket it usually does so without [`Event::Reconnected`].
     Moved(OwnerHint),
     /// The room was restored, or replaced by its export. Items received from `from` on may be lost, and others take their offsets. The
     /// subscription continues there at the latest. If `from` is 1, a consumer continues at its restored cursor.
@@ -71,9 +72,9 @@ pub struct Presence {
 /// against (`Deleted`, `Recreated`, `Trimmed`, `Gap`, …), and after the last offset of a range. Dropping it leaves the
 /// room.
 ///
-/// Its buffer is bounded. With a consumer or credit the server sends no more than may wait there. Without:
-/// while it is full the socket is not read, so that a slow reader holds up the answers to this room handle's
-/// calls too; readers that may be slow get a room handle of their own.
+/// Its buffer is bounded. On a shared socket, or with a consumer or credit, the server sends no more messages than may wait there, so a
+/// slow reader holds up nothing else. Otherwise the room's socket is not read while the buffer is full, which also holds up the answers
+/// to this room handle's calls.
 #[derive(Debug)]
 pub struct Subscription {
     joined: JoinOk,
@@ -144,8 +145,8 @@ pub struct SubscribeOptions {
     /// name, by whatever process; [`Subscription::commit`](crate::Subscription::commit) moves it.
     pub consumer: Option<ConsumerId>,
     /// How many messages the server may be ahead, at least 1. With a consumer: of what is committed, so that
-    /// one that does not commit gets no more. Without one: of what is read. `None`: with a consumer, as many
-    /// as is good of what is read; without one as many as the socket takes.
+    /// one that does not commit gets no more. Without one: of what is read. `None`: 1,024 of what is read; on a room's
+    /// own socket and without a consumer, as many as the socket takes.
     pub credit: Option<u64>,
     /// Whether open holds are told too.
     pub isolation: Isolation,

@@ -42,10 +42,12 @@ pub struct TokenSource(Kind);
 enum Kind {
     Fixed(Arc<str>),
     Fresh(Arc<dyn Fn() -> Fetched + Send + Sync>),
+    /// Like `Fresh`, but it also notices a change of user.
+    Checked(Arc<dyn Fn() -> Fetched + Send + Sync>),
 }
 
 impl TokenSource {
-    /// Asked before every connection, before every request over plain HTTP, and when three quarters of the
+    /// Asked before every socket, before every request over plain HTTP, and when three quarters of the
     /// last token's time are over; while it fails, again every second. What it says of a failure is told to
     /// those who wait for a connection.
     ///
@@ -79,7 +81,7 @@ impl TokenSource {
                 roomkeeper_protocol::Error::new(ErrorCode::Unauthorized, format!("the token is {what}"))
                     .into()
             }),
-            Kind::Fresh(fetch) => {
+            Kind::Fresh(fetch) | Kind::Checked(fetch) => {
                 let failed = |reason: String| Error::Token { reason };
                 let fetching = AssertUnwindSafe(async { fetch().await }).catch_unwind();
                 let text = timeout(FETCH_MAX, fetching)
@@ -93,13 +95,10 @@ impl TokenSource {
         }
     }
 
-    /// A copy of this source whose fresh tokens are used only if `check` accepts them.
+    /// A copy of this source whose tokens are used only if `check` accepts them.
     pub(crate) fn checked(&self, check: impl Fn(&str) -> Result<(), Error> + Send + Sync + 'static) -> Self {
-        if !self.is_fresh() {
-            return self.clone();
-        }
         let (source, check) = (self.clone(), Arc::new(check));
-        Self(Kind::Fresh(Arc::new(move || {
+        Self(Kind::Checked(Arc::new(move || {
             let (source, check) = (source.clone(), check.clone());
             async move { source.get().await.and_then(|token| check(&token).map(|()| token)) }.boxed()
         })))
@@ -107,7 +106,12 @@ impl TokenSource {
 
     /// Whether the next one may be another one.
     pub(crate) fn is_fresh(&self) -> bool {
-        matches!(self.0, Kind::Fresh(_))
+        matches!(self.0, Kind::Fresh(_) | Kind::Checked(_))
+    }
+
+    /// Runs the check of a [`TokenSource::checked`] on its present token. Other sources are not asked.
+    pub(crate) async fn check(&self) -> Result<(), Error> {
+        if matches!(self.0, Kind::Checked(_)) { self.get().await.map(drop) } else { Ok(()) }
     }
 }
 

@@ -21,7 +21,7 @@ fn chat() -> RoomName {
 }
 
 async fn open(cluster: &Cluster, device: &Scratch) -> Outbox {
-    Outbox::open(cluster.client().clone(), device.path()).await.unwrap()
+    Outbox::open(super::sharing_client(cluster), device.path()).await.unwrap()
 }
 
 async fn say(outbox: &Outbox, text: &str) {
@@ -83,7 +83,7 @@ async fn device_and_consumer_continue_after_each_restore_of_one_backup() {
     }
 
     let options = SubscribeOptions::consumer("billing".parse().unwrap());
-    let mut consumer = cluster.client().room(chat()).subscribe(options).await.unwrap();
+    let mut consumer = super::sharing_client(&cluster).room(chat()).subscribe(options).await.unwrap();
     assert!(matches!(consumer.next().await, Some(Ok(Event::Items(_)))));
     run(&cluster, &["backup", "restore", place, "--room", "chat", "--replace"]).await;
     say(&outbox, "third").await;

@@ -18,6 +18,15 @@ mod redirects;
 mod releases;
 mod reload;
 mod room_commands;
+mod shared_socket;
 mod start_up;
 mod tls;
 mod views;
+
+use chaos_tests::cluster::Cluster;
+use roomkeeper_client::{Client, ClientConfig};
+
+/// A client whose rooms share a socket, as by default. The cluster's own client follows redirects.
+fn sharing_client(cluster: &Cluster) -> Client {
+    Client::new(ClientConfig::new(cluster.urls())).unwrap()
+}

@@ -45,7 +45,7 @@ async fn equals_page(window: &Window, room: &Room, query: PageQuery) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn windows_equal_fresh_pages_after_each_change() {
     let cluster = Cluster::start(1).await.unwrap();
-    let (client, name) = (cluster.client(), "chat".parse::<RoomName>().unwrap());
+    let (client, name) = (&super::sharing_client(&cluster), "chat".parse::<RoomName>().unwrap());
     let room = client.room(name.clone());
     let first = submit(&room, Draft::message(text("first"))).await;
     let root = submit(&room, Draft::message(text("root"))).await;
@@ -141,7 +141,7 @@ async fn both_count(inbox: &Receiver<Inbox>, timeline: &Timeline, room: &RoomNam
 async fn reader_follows_another_device_a_failover_and_a_revocation() {
     let mut cluster = Cluster::start(3).await.unwrap();
     let (team, user): (RoomName, UserId) = ("team".parse().unwrap(), "bob".parse().unwrap());
-    let (ann, bob) = (cluster.client().clone(), cluster.client().as_user(user.clone()));
+    let (ann, bob) = (cluster.client().clone(), super::sharing_client(&cluster).as_user(user.clone()));
     bob.room("own".parse().unwrap()).create_with(NewRoom::granted()).await.unwrap();
     let inbox = bob.inbox().await.unwrap();
     until(inbox.clone(), "the listed room", |inbox| inbox.rooms.len() == 1).await;

@@ -20,7 +20,7 @@ async fn everything_goes_over_tls_and_mistakes_are_explained() {
     assert!(map.warnings.is_empty(), "{:?}", map.warnings);
 
     // Redirected to the owner, or relayed to it.
-    for (n, route) in [Route::Redirect, Route::Frame, Route::Proxy].into_iter().enumerate() {
+    for (n, route) in [Route::Redirect, Route::Frame, Route::Proxy, Route::Shared].into_iter().enumerate() {
         let config = ClientConfig { roots: roots.clone(), route, ..ClientConfig::new([urls[0].clone()]) };
         let client = Client::new(config).unwrap();
         for k in 0..12 {

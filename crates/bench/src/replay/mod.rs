@@ -19,7 +19,7 @@ use futures::StreamExt;
 use futures::stream;
 use roomkeeper_client::protocol::From;
 use roomkeeper_client::types::UserId;
-use roomkeeper_client::{Client, ClientConfig, Error};
+use roomkeeper_client::{Client, ClientConfig, Error, Route};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
@@ -103,7 +103,13 @@ impl Replay {
     pub async fn play(&self, config: ClientConfig, show_progress: bool) -> Result<Report, Error> {
         let Self { args, logs, .. } = self;
         let (user, codec) = ("replay".parse().ok(), args.codec.into());
-        let client = Client::new(ClientConfig { user, codec, deadline: args.patience, ..config })?;
+        let client = Client::new(ClientConfig {
+            user,
+            codec,
+            deadline: args.patience,
+            route: Route::Redirect,
+            ..config
+        })?;
         let progress = Progress::new(self.lines(), logs.len() as u64, show_progress);
         let sockets = Sockets::new(args);
         let start = Instant::now();

@@ -24,7 +24,7 @@ use clap::{Args, Subcommand};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
-use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, Room};
+use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, Room, Route};
 use serde::Serialize;
 
 use crate::publish::{Payload, SIZE_MIN, Span};
@@ -178,7 +178,9 @@ struct Bench {
 impl Bench {
     fn new(target: Target, args: &CommonArgs, rooms: u32, window: usize) -> Result<Self> {
         let (user, codec) = ("bench".parse().ok(), args.codec.into());
-        let client = Client::new(ClientConfig { user, codec, window, ..target.config.clone() })?;
+        // Each handle stands for a user with a socket at the owner.
+        let route = Route::Redirect;
+        let client = Client::new(ClientConfig { user, codec, window, route, ..target.config.clone() })?;
         let prefix = unique_prefix("bench");
         let names = (0..rooms).map(|n| format!("{prefix}.{n}").parse()).collect::<Result<_, _>>()?;
         Ok(Self { client, target, names, keep: args.keep, leftover_rooms: RefCell::default() })

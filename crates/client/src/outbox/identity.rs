@@ -16,7 +16,7 @@ use super::queue::{Ended, Group};
 use super::{Shared, State, by_server_clock};
 use crate::driver::Lives;
 use crate::token::{names, subject};
-use crate::{ClientConfig, Connection, Error, Room};
+use crate::{Client, ClientConfig, Connection, Error, Room};
 
 /// How long opening an outbox waits for a token.
 const TOKEN_WAIT: Duration = Duration::from_secs(5);
@@ -172,13 +172,23 @@ impl Shared {
         life: Option<LifeId>,
         connection: watch::Sender<Connection>,
     ) -> Room {
+        self.client_of(generation).open(room, Lives::One(life), connection)
+    }
+
+    /// The client whose sockets the rooms of this generation share.
+    fn client_of(self: &Arc<Self>, generation: u64) -> Client {
+        // Only fresh tokens can name another user, and only a folder has something of the former one to protect.
+        let source = self.client.config().token.as_ref().filter(|it| it.is_fresh() && self.folder.is_some());
+        let Some(source) = source else { return self.client.clone() };
         let shared = Arc::downgrade(self);
         let check = move |token: &str| match (shared.upgrade(), subject(token)) {
             (Some(shared), subject) => shared.learn(generation, Identity::new(None, subject)),
             (None, _) => Err(Error::Stopped),
         };
-        let source = self.client.config().token.as_ref().map(|source| source.checked(check));
-        self.client.with_token(source).open(room, Lives::One(life), connection)
+        let mut last = self.checked_client.lock();
+        last.take_if(|(of, _)| *of != generation);
+        let checked = || (generation, self.client.with_token(Some(source.checked(check))));
+        last.get_or_insert_with(checked).1.clone()
     }
 
     /// The server has named the user of a connection.

@@ -46,7 +46,9 @@ pub(super) const CLOSED: u64 = u64::MAX;
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) client: Client,
-    folder: Option<PathBuf>,
+    /// The last generation that has opened a room, and the client that checks its tokens.
+    pub(super) checked_client: Mutex<Option<(u64, Client)>>,
+    pub(super) folder: Option<PathBuf>,
     pub(crate) keeps_expired: bool,
     pub(super) state: Mutex<State>,
     pub(super) changes: watch::Sender<()>,
@@ -111,6 +113,7 @@ impl Shared {
     ) -> Arc<Self> {
         Arc::new(Self {
             client,
+            checked_client: Mutex::default(),
             folder,
             keeps_expired,
             state: Mutex::new(state),

@@ -139,18 +139,21 @@ impl<W> Session<W> {
         self.calls.push(Outgoing::call(command, waiter, deadline, once));
     }
 
-    /// Someone wants to know when there is a connection, and to whom. The answer has the server's time as of `now`.
+    /// Someone wants to know when there is a connection, and to whom.
     pub(crate) fn greet(&mut self, waiter: W, now: Instant, deadline: Instant) {
-        let answer = match (&self.failure, &self.greeting) {
+        let answer = match (&self.failure, self.greeting(now)) {
             (Some(failure), _) => Err(failure.clone()),
-            (None, Some((ok, at))) => {
-                let since = u64::try_from((now - *at).as_millis()).unwrap_or(u64::MAX);
-                let time = Timestamp(ok.time.millis().saturating_add(since));
-                Ok(Reply::Hello(HelloOk { time, ..ok.clone() }))
-            }
+            (None, Some(ok)) => Ok(Reply::Hello(ok)),
             (None, None) => return self.greeters.push((waiter, deadline)),
         };
         self.effects.push_back(Effect::Answer(waiter, answer));
+    }
+
+    /// The reply to this connection's hello, with the server's time as of `now`.
+    pub(crate) fn greeting(&self, now: Instant) -> Option<HelloOk> {
+        let (ok, at) = self.greeting.as_ref()?;
+        let since = u64::try_from((now - *at).as_millis()).unwrap_or(u64::MAX);
+        Some(HelloOk { time: Timestamp(ok.time.millis().saturating_add(since)), ..ok.clone() })
     }
 
     /// Why nothing will ever be answered any more, if so.
@@ -240,6 +243,18 @@ impl<W> Session<W> {
         let mut entry = self.calls.next(now)?;
         self.bind_to_life(&mut entry);
         self.calls.sent(entry)
+    }
+
+    /// A number for a command that another session sends on this connection.
+    pub(crate) fn take_id(&mut self) -> Option<CommandId> {
+        self.calls.take_id()
+    }
+
+    /// A command has succeeded on this connection.
+    pub(crate) fn note_success(&mut self) {
+        if !std::mem::replace(&mut self.healthy, true) {
+            self.effects.push_back(Effect::Healthy);
+        }
     }
 
     /// Whether the server would take a frame of that many bytes. It refuses bigger ones unread, without saying
@@ -368,8 +383,8 @@ impl<W> Session<W> {
         match result {
             Ok(reply) => {
                 // Not hello: any node says hello, also one that knows no owner.
-                if !matches!(reply, Reply::Hello(_)) && !std::mem::replace(&mut self.healthy, true) {
-                    self.effects.push_back(Effect::Healthy);
+                if !matches!(reply, Reply::Hello(_)) {
+                    self.note_success();
                 }
                 self.calls.ease();
                 self.learn_access(kind);

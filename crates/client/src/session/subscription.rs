@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use roomkeeper_protocol::{
-    Command, Credit, Heartbeat, Item, Join, JoinOk, Member, Presence, PresenceOk, Push, RoomRef, SignalPush,
+    Command, Credit, Heartbeat, Item, Join, JoinOk, Member, OwnerHint, Presence, PresenceOk, Push, RoomRef,
+    SignalPush,
 };
 use roomkeeper_types::Offset;
 use tokio::time::Instant;
@@ -122,8 +123,12 @@ impl<W> Session<W> {
                 return self.inquire_after_deletion();
             }
             Push::Deleted { .. } => None,
+            Push::Resumed { room, owner, epoch } => {
+                subscription.feed.resumed(epoch, now);
+                Some(Event::Moved(OwnerHint { node: Some(owner), epoch, ..OwnerHint::unknown(room) }))
+            }
             // The session has seen to them.
-            Push::View(_) | Push::Resumed { .. } | Push::Moved(_) | Push::Redirect(_) => None,
+            Push::View(_) | Push::Moved(_) | Push::Redirect(_) => None,
         };
         self.effects.extend(event.map(Effect::Event));
     }

@@ -180,7 +180,9 @@ impl<W> Session<W> {
     }
 
     fn shown(&mut self, watch: &Watch, result: &Result<Bytes, Error>) {
-        let is_open = result.as_ref().is_err_and(Error::is_retryable);
+        // On a shared socket, a watch means the life that the room's handle has joined, until that handle has learned of its end.
+        let is_passing = |error: &Error| self.views.is_multiplexed && matches!(error, Error::Recreated);
+        let is_open = result.as_ref().is_err_and(|error| error.is_retryable() || is_passing(error));
         // A room without an owner must not delay the watches of other rooms.
         if is_open
             && let Err(error) = result

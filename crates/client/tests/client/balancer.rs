@@ -40,7 +40,7 @@ async fn rooms_are_relayed_when_advertised_urls_are_of_no_use() {
 #[tokio::test]
 async fn rooms_are_relayed_when_all_nodes_advertise_the_balancer_also_under_a_path() {
     for prefix in ["", "/a/rk"] {
-        for route in [Route::Redirect, Route::Frame] {
+        for route in [Route::Redirect, Route::Frame, Route::Shared] {
             let cluster = FakeCluster::start(3).await;
             cluster.advertise(&cluster.urls()[0]);
             cluster.serve_under(prefix);

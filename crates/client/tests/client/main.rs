@@ -14,6 +14,7 @@ mod marks;
 mod outbox;
 mod reconnect;
 mod rest;
+mod sharing;
 mod streams;
 mod tokens;
 mod users;

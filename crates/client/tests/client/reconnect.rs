@@ -12,7 +12,7 @@ use roomkeeper_client::{Client, ClientConfig, Error, Event, Route, Subscription}
 use tokio::time::{Instant, sleep, timeout};
 
 /// The ids of the next `count` messages, which must be dense from offset 1.
-async fn read(subscription: &mut Subscription, count: u32) -> Vec<MessageId> {
+pub(crate) async fn read(subscription: &mut Subscription, count: u32) -> Vec<MessageId> {
     let mut ids = Vec::new();
     while ids.len() < count as usize {
         let event = timeout(PATIENCE, subscription.next()).await.expect("events go on").expect("no end");
@@ -71,7 +71,13 @@ async fn live_through_trouble(codec: Codec, route: Route) {
         assert_eq!(reader.await.unwrap(), expected);
     }
     let counts = client.metrics().counts();
-    assert!(counts.reconnects >= 24 && counts.redirects > 0 && counts.republished > 0, "{counts:?}");
+    assert!(counts.reconnects > 0 && counts.republished > 0, "{counts:?}");
+    assert!(route == Route::Shared || (counts.reconnects >= 24 && counts.redirects > 0), "{counts:?}");
+}
+
+#[tokio::test]
+async fn trouble_of_every_kind_on_shared_sockets_loses_and_doubles_nothing() {
+    live_through_trouble(Codec::Proto, Route::Shared).await;
 }
 
 #[tokio::test]
@@ -117,14 +123,19 @@ async fn owner_missing_waits_for_the_next_one() {
 #[tokio::test]
 async fn owner_that_is_stopped_is_left_for_the_next_one() {
     stepped_clock::start();
-    let cluster = FakeCluster::start(3).await;
-    let (_client, room) = open(&cluster, |config| config.answer_timeout = Duration::from_millis(800));
-    let mut subscription = room.subscribe(From::Beginning).await.unwrap();
-    room.publish(messages(1)).await.unwrap();
-    cluster.freeze_and_move_to(1);
-    timeout(PATIENCE, room.publish(messages(2))).await.expect("an answer").unwrap();
-    assert_eq!(cluster.stored(), [id(1), id(2)]);
-    assert_eq!(read(&mut subscription, 2).await, [id(1), id(2)]);
+    for route in [Route::Redirect, Route::Shared] {
+        let cluster = FakeCluster::start(3).await;
+        let (_client, room) = open(&cluster, |config| {
+            config.answer_timeout = Duration::from_millis(800);
+            config.route = route;
+        });
+        let mut subscription = room.subscribe(From::Beginning).await.unwrap();
+        room.publish(messages(1)).await.unwrap();
+        cluster.freeze_and_move_to((cluster.hand_to_last_connected() + 1) % 3);
+        timeout(PATIENCE, room.publish(messages(2))).await.expect("an answer").unwrap();
+        assert_eq!(cluster.stored(), [id(1), id(2)]);
+        assert_eq!(read(&mut subscription, 2).await, [id(1), id(2)]);
+    }
 }
 
 #[tokio::test]
@@ -132,7 +143,7 @@ async fn redirect_to_a_stopped_owner_is_left_after_a_late_failover() {
     stepped_clock::start();
     for successor in [1, 2] {
         let cluster = FakeCluster::start(3).await;
-        let (_client, room) = open(&cluster, |_| {});
+        let (_client, room) = open(&cluster, |config| config.route = Route::Redirect);
         cluster.freeze_and_move_to(0);
         let ticket = room.publish_pipelined(messages(1)).await.unwrap();
         sleep(Duration::from_millis(1_200)).await;
@@ -195,7 +206,10 @@ async fn close_for_draining_comes_back_and_resumes() {
 async fn redirects_in_a_circle_end_with_the_deadline() {
     stepped_clock::start();
     let cluster = FakeCluster::start_circular(3).await;
-    let (_client, room) = open(&cluster, |config| config.deadline = Duration::from_millis(400));
+    let (_client, room) = open(&cluster, |config| {
+        config.deadline = Duration::from_millis(400);
+        config.route = Route::Redirect;
+    });
     let error = timeout(PATIENCE, room.publish(messages(1))).await.expect("an answer").unwrap_err();
     match error {
         Error::Deadline { last: Some(last), .. } => {
@@ -299,7 +313,7 @@ async fn refused_joins_of_many_rooms_back_off_together() {
         let cluster = FakeCluster::start(1).await;
         let error = roomkeeper_protocol::Error::new(code, "busy");
         cluster.refuse_joins(Some(roomkeeper_protocol::Error { retry_after_ms, ..error }));
-        let (client, _) = open(&cluster, |_| {});
+        let (client, _) = open(&cluster, |config| config.route = Route::Redirect);
         let rooms: Vec<_> = (0..ROOMS).map(|_| client.room(room())).collect();
         let joins = try_join_all(rooms.iter().map(|room| room.subscribe(From::Beginning)));
         let recovery = async {

@@ -168,6 +168,20 @@ async fn open_outbox_forgets_the_assumed_user_when_a_token_names_another_one() {
 }
 
 #[tokio::test]
+async fn next_users_room_is_not_opened_on_the_former_users_socket() {
+    let folder = tempfile::tempdir().unwrap();
+    let (login, cluster) = (Login::new(Some("ann")), FakeCluster::start(1).await);
+    let outbox = login.open(&cluster, folder.path()).await;
+    let hers = outbox.timeline(&room());
+    shown(&hers, |view| matches!(view.status, TimelineStatus::Live)).await;
+    assert_eq!(cluster.last_greeted().as_deref(), Some("corp.ann"));
+    *login.0.lock() = Some("bob");
+    let his = outbox.timeline(&"other".parse().unwrap());
+    shown(&his, |view| matches!(view.status, TimelineStatus::Live)).await;
+    assert_eq!(cluster.last_greeted().as_deref(), Some("corp.bob"));
+}
+
+#[tokio::test]
 async fn message_of_an_unknown_author_is_sent_only_by_a_retry() {
     let folder = tempfile::tempdir().unwrap();
     let ann = Login::new(None).open(&unreachable().await, folder.path()).await;

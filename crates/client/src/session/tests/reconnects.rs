@@ -474,3 +474,29 @@ fn suspended_join_lets_publishes_pass_but_suspended_hello_does_not() {
         assert_eq!(story.said(), sent);
     }
 }
+
+#[test]
+fn join_waits_for_the_publishes_in_flight_and_later_ones_stay_behind_it() {
+    let mut story = Story::new();
+    story.session.connected(None);
+    story.publish(1);
+    story.subscribe(From::Latest, 90);
+    story.publish(2);
+    assert_eq!(story.said(), ["hello", "publish 1"]);
+    story.stored(2, 1);
+    assert_eq!(story.said(), ["join latest", "publish 2"]);
+}
+
+#[test]
+fn rate_limited_publish_keeps_its_place_if_the_connection_ends_before_the_next_answer() {
+    let mut story = Story::new();
+    story.session.connected(None);
+    story.publish(1);
+    story.publish(2);
+    assert_eq!(story.said(), ["hello", "publish 1", "publish 2"]);
+    story.refused(2, ErrorCode::RateLimited);
+    story.lose();
+    story.pass(Duration::from_secs(1));
+    story.session.connected(None);
+    assert_eq!(story.said(), ["hello", "publish 1", "publish 2"]);
+}

@@ -31,8 +31,9 @@ pub(super) struct Connection {
     pub(super) codec: Codec,
     pub(super) state: Arc<State>,
     pub(super) hello: Hello,
+    pub(super) is_multiplexed: bool,
     pub(super) subscriber: Option<Subscriber>,
-    /// A publish of this connection ended unknown: those behind it do too.
+    /// A publish of this connection ended unknown: those behind it do too, until a join, or a leave without a subscription.
     pub(super) refusing: bool,
     /// Its token is good until then.
     pub(super) expires: Option<Instant>,
@@ -64,7 +65,10 @@ impl Connection {
                     Order::Moved => {
                         let hint = self.state.hint();
                         self.push(Push::Moved(hint)).await;
-                        return self.close(4300).await;
+                        if !self.is_multiplexed {
+                            return self.close(4300).await;
+                        }
+                        self.subscriber = None;
                     }
                     Order::Close(code) => return self.close(code).await,
                     Order::Freeze(node) if node == self.node => return std::future::pending().await,
@@ -137,7 +141,11 @@ impl Connection {
     fn handle(&mut self, request: &Request) -> Option<Result<Reply, Error>> {
         let state = self.state.clone();
         let mut log = state.room.lock();
+        let names_room = request.command.room().is_some();
         let answer = match &request.command {
+            Command::Join(_) | Command::Publish(_) if self.is_multiplexed && !names_room => {
+                Err(Error::bad_request("room: required on a multiplexed socket"))
+            }
             Command::Hello(hello) => self.hello(hello),
             Command::Join(_) | Command::Publish(_) if state.is_revoked.load(Ordering::SeqCst) => {
                 Err(Error::caused_by(roomkeeper_protocol::Cause::NoGrant, "no grant for this room"))
@@ -250,7 +258,7 @@ impl Connection {
                 Ok(Reply::History(HistoryOk { items: log.kept(), next: log.next(), more_held: false }))
             }
             Command::Leave(_) => {
-                self.subscriber = None;
+                self.refusing &= self.subscriber.take().is_some();
                 log.exit(self.number).into_iter().for_each(|push| state.tell(push));
                 Ok(Reply::Leave)
             }
@@ -262,6 +270,7 @@ impl Connection {
     fn hello(&mut self, hello: &Hello) -> Result<Reply, Error> {
         assert!(hello.features.files, "a real node would withhold the files of messages");
         self.hello = hello.clone();
+        *self.state.last_greeted.lock() = hello.token.as_ref().and_then(|token| user_of(token.secret()));
         let ttl = self.state.check_token(hello.token.as_ref().map(|token| token.secret()))?;
         self.expires = ttl.map(|ttl| Instant::now() + ttl);
         let expires = ttl.map(|ttl| SystemTime::now() + ttl);
@@ -291,6 +300,7 @@ impl Connection {
             From::Last(count) => Offset(next.get().saturating_sub(count).max(1)),
         };
         let before = from.get() - 1;
+        self.refusing = false;
         self.subscriber = Some(Subscriber {
             next: before as usize,
             credit: join.credit.map(|credit| (before + credit, credit)),

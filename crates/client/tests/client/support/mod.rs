@@ -44,7 +44,7 @@ const NOBODY: usize = usize::MAX;
 enum Order {
     /// Vanish, as if the process was killed.
     Vanish,
-    /// Say that the room has moved, and close.
+    /// Say that the room has moved, and close a room socket.
     Moved,
     /// Close with this code.
     Close(u16),
@@ -68,6 +68,8 @@ struct State {
     pushes: broadcast::Sender<Push>,
     orders: broadcast::Sender<Order>,
     connections: AtomicU64,
+    /// The node that has accepted the last socket.
+    last_connected: AtomicUsize,
     owner: AtomicUsize,
     /// Publishes that are stored, but whose connection vanishes instead of answering.
     unanswered: AtomicUsize,
@@ -89,6 +91,8 @@ struct State {
     /// The only token that is good, and for how long after a hello.
     token: Mutex<Option<(String, Duration)>>,
     tokens_taken: AtomicU32,
+    /// The user of the last hello's token.
+    last_greeted: Mutex<Option<UserId>>,
     /// What clients of a moved room are asked to wait, milliseconds.
     retry_after_ms: AtomicU32,
     /// The nodes' clock.
@@ -132,6 +136,8 @@ impl FakeCluster {
             pushes: broadcast::channel(1_024).0,
             orders: broadcast::channel(16).0,
             connections: AtomicU64::new(0),
+            last_greeted: Mutex::default(),
+            last_connected: AtomicUsize::new(0),
             owner: AtomicUsize::new(0),
             unanswered: AtomicUsize::new(0),
             unavailable: AtomicUsize::new(0),
@@ -257,6 +263,21 @@ impl FakeCluster {
     /// Nobody owns the room for a while.
     pub(crate) fn orphan(&self) {
         self.kill_and_move_to(NOBODY);
+    }
+
+    /// Makes the node that has accepted the last socket the owner, and returns it.
+    pub(crate) fn hand_to_last_connected(&self) -> usize {
+        let node = self.state.last_connected.load(Ordering::SeqCst);
+        self.state.owner.store(node, Ordering::SeqCst);
+        node
+    }
+
+    pub(crate) fn last_greeted(&self) -> Option<String> {
+        self.state.last_greeted.lock().as_ref().map(ToString::to_string)
+    }
+
+    pub(crate) fn open_sockets(&self) -> usize {
+        self.state.orders.receiver_count()
     }
 
     /// All connections vanish.
@@ -444,20 +465,34 @@ async fn serve(stream: TcpStream, node: usize, state: Arc<State>) {
     let orders = state.orders.subscribe();
     let mut codec = Codec::Json;
     let mut framed = false;
+    let mut is_multiplexed = false;
     let accepted = {
         let (codec, framed, state) = (&mut codec, &mut framed, state.clone());
+        let is_multiplexed = &mut is_multiplexed;
         accept_hdr_async(stream, move |request: &ws::Request, response| {
             *codec = subprotocol(request).unwrap_or(Codec::Json);
             *framed = request.uri().query() == Some("route=frame");
-            answer(&state, node, request, response, *codec, *framed)
+            *is_multiplexed = request.uri().path().ends_with("/v1/ws");
+            answer(&state, node, request, response, *codec)
         })
         .await
     };
     let Ok(socket) = accepted else { return };
     let number = state.connections.fetch_add(1, Ordering::SeqCst);
+    state.last_connected.store(node, Ordering::SeqCst);
     let (hello, expires) = (Hello::default(), None);
-    let mut connection =
-        Connection { number, node, socket, codec, state, hello, subscriber: None, refusing: false, expires };
+    let mut connection = Connection {
+        number,
+        node,
+        socket,
+        codec,
+        state,
+        hello,
+        is_multiplexed,
+        subscriber: None,
+        refusing: false,
+        expires,
+    };
     if framed && connection.state.owner.load(Ordering::SeqCst) != node {
         let hint = connection.state.hint();
         connection.push(Push::Redirect(hint)).await;
@@ -477,7 +512,6 @@ fn answer(
     request: &ws::Request,
     mut response: ws::Response,
     codec: Codec,
-    framed: bool,
 ) -> Result<ws::Response, ws::ErrorResponse> {
     let refuse = |status: StatusCode, name: &str, value: String| {
         let mut refusal = ws::ErrorResponse::new(None);
@@ -500,7 +534,7 @@ fn answer(
         return refuse(StatusCode::NOT_FOUND, "server", "proxy".into());
     }
     // The nodes share the room, so that serving it is as good as relaying.
-    if owner != node && !framed && request.uri().query() != Some("route=proxy") {
+    if owner != node && request.uri().query().is_some_and(|query| query.starts_with("route=redirect")) {
         let url = state.url_of(owner).unwrap().replace("http:", "ws:");
         let path = request.uri().path_and_query().unwrap();
         return refuse(StatusCode::TEMPORARY_REDIRECT, "location", format!("{url}{path}&hops=1"));
