@@ -13,6 +13,8 @@ export CARGO_INCREMENTAL=0
 export TARGET_CC=true TARGET_CXX=true TARGET_AR=true SDKROOT=$CARGO_TARGET_DIR ROCKSDB_LIB_DIR=$CARGO_TARGET_DIR
 # RocksDB's bindings are real. Its header needs only those that come with clang.
 export BINDGEN_EXTRA_CLANG_ARGS=-ffreestanding
+# The build for macOS requires it.
+export CXXFLAGS=-DHAVE_FULLFSYNC
 
 tools/setup.sh
 for target in ${1:-aarch64-apple-darwin aarch64-unknown-linux-gnu}; do

@@ -22,18 +22,10 @@ const TCP_NOTSENT_LOWAT: libc::c_int = 0x201;
 
 /// The documented guarantees that this system does not give, as warnings for the user.
 pub fn weaker_guarantees() -> Vec<&'static str> {
-    let mut warnings = vec![
+    vec![
         "the app sandbox is weaker on macOS: the kernel does not limit a worker's memory, and a worker can reach system \
          services. Run only apps that you trust, and use Linux in production",
-    ];
-    // Here `fsync` leaves data in the drive's cache. Rust's `sync_all` and `sync_data` flush it; RocksDB does only with this flag.
-    if !option_env!("CXXFLAGS").is_some_and(|flags| flags.contains("-DHAVE_FULLFSYNC")) {
-        warnings.push(
-            "a power failure can lose acknowledged messages: on macOS, build with CXXFLAGS=-DHAVE_FULLFSYNC to flush the \
-             drive's cache",
-        );
-    }
-    warnings
+    ]
 }
 
 /// A path that starts this program, or the one that has replaced its file.
