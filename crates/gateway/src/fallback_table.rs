@@ -51,10 +51,35 @@ impl FallbackTable {
         self.removed.notify_one();
     }
 
-    /// Resolves when no connection is open. For one caller at a time.
-    pub(crate) async fn emptied(&self) {
-        while !self.entries.lock().is_empty() {
-            self.removed.notified().await;
+    /// Resolves when the connections that are open now have ended, however many follow them. For one caller at a time.
+    pub(crate) async fn open_ones_ended(&self) {
+        let open: Vec<u128> = self.entries.lock().keys().copied().collect();
+        for id in open {
+            while self.has(id) {
+                self.removed.notified().await;
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn client_that_connects_again_does_not_prolong_a_stop() {
+        let table = FallbackTable::default();
+        let connect = |id| {
+            let (bodies, polls) = (mpsc::channel(1).0, mpsc::channel(1).0);
+            table.insert(id, Entry { sent: 0.into(), bodies, polls, used: Arc::default() });
+        };
+        connect(1);
+        let mut ended = table.open_ones_ended().boxed();
+        assert_eq!(ended.as_mut().now_or_never(), None);
+        connect(2);
+        table.remove(1);
+        assert_eq!(ended.now_or_never(), Some(()));
     }
 }

@@ -263,7 +263,7 @@ impl Drain {
         let deadline = tokio::time::Instant::now() + longest;
         self.edge.clients.draining().dismiss(longest).await;
         // A client that polls needs the open port to fetch its last replies and the close. Its connection ends within seconds anyway.
-        drop(tokio::time::timeout_at(deadline, self.edge.fallbacks.emptied()).await);
+        drop(tokio::time::timeout_at(deadline, self.edge.fallbacks.open_ones_ended()).await);
     }
 }
 
