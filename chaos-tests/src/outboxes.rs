@@ -13,7 +13,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use roomkeeper_bench::read_back::read_log;
 use roomkeeper_client::protocol::Data;
-use roomkeeper_client::{Client, ClientConfig, Outbox, Route, Timeline};
+use roomkeeper_client::{Client, ClientConfig, Outbox, Timeline};
 use roomkeeper_types::RoomName;
 use serde_json::json;
 use tokio::process::{Child, Command};
@@ -68,8 +68,6 @@ impl Outboxes {
                 let name = format!("rust{k}");
                 let mut config = ClientConfig::new([url]);
                 config.token = Some(admission::token()?.into());
-                // Not around the link.
-                config.route = Route::Proxy;
                 let (client, folder) = (Client::new(config)?, folder.join(&name));
                 rust.push(tokio::spawn(live(name, client, folder, seed, stop.subscribe())));
             } else {

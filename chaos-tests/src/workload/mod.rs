@@ -97,7 +97,7 @@ impl Workload {
             idle_timeout: plan.answer_timeout.max(Duration::from_secs(8)),
             ..config(urls.clone(), Route::Redirect)
         })?;
-        let relayed = Client::new(config(urls.clone(), Route::Proxy))?;
+        let relayed = Client::new(config(urls.clone(), Route::Shared))?;
         let through: Vec<Client> = urls
             .iter()
             .map(|url| {

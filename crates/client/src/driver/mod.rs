@@ -12,8 +12,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{ErrorCode, OwnerHint};
 use roomkeeper_net::Backoff;
+use roomkeeper_protocol::{ErrorCode, OwnerHint};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
