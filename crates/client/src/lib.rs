@@ -53,7 +53,6 @@ mod client;
 mod cluster;
 mod connection;
 mod conversation;
-mod copy;
 mod dial;
 mod driver;
 mod error;
@@ -93,7 +92,6 @@ mod window;
 pub use client::{Client, ClientConfig, Counts, Metrics, Route};
 pub use connection::{Connection, ConnectionState};
 pub use conversation::{Badges, Description};
-pub use copy::{Gap, GapReason, Restored, TimelineStatus};
 pub use error::Error;
 pub use files::{Download, FileLinks, NewFile};
 pub use grants::{NewGrant, NewRoom, Notice};
@@ -104,6 +102,7 @@ pub use model::{
     ClusterMap, GapKind, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry,
     ReplicaLag, RoomInfo, ShardEntry, ShardMove, ShardUsage, Survival, SurvivalGap,
 };
+pub use outbox::copy::{Gap, GapReason, Restored, TimelineStatus};
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
 pub use page::{CurrentMessage, MessagePage, PageQuery};
 pub use proofs::Proven;

@@ -227,7 +227,7 @@ impl Room {
     /// # Errors
     /// As [`Room::commit`].
     pub async fn mark_read(&self, offset: Offset) -> Result<Offset, Error> {
-        self.commit(crate::copy::read_position(), offset).await
+        self.commit(crate::outbox::copy::read_position(), offset).await
     }
 
     /// Marks the replies to `root` as read, up to this offset. A thread has its own read position, so the room's stays. Open windows

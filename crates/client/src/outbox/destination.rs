@@ -5,8 +5,8 @@ use roomkeeper_protocol::{ErrorCode, NewMessage, Publish, PublishOk, RoomRef};
 use roomkeeper_types::{Access, LifeId};
 
 use super::Shared;
+use super::copy::{recall_life, remember_life};
 use super::known_life::KnownLife;
-use crate::copy::{recall_life, remember_life};
 use crate::{Error, Room};
 
 /// A room, as one sender's connection reaches it.

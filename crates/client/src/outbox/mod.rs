@@ -3,9 +3,10 @@
 //! [`queue`] is its content, [`journal`] its folder, [`writer`] the task that keeps the two equal, [`sender`] the task that
 //! publishes a room's messages while there are any. [`shared`] holds the state of these tasks. [`view`] lists the unsent messages,
 //! and [`receipt`] and [`drain`] report their results. [`identity`] keeps users apart, [`edits`] changes stored messages, and [`amend`] unsent
-//! ones. docs/sdk-outbox.md specifies all of it.
+//! ones. [`copy`] keeps the device's copies of rooms. docs/sdk-outbox.md specifies all of it.
 
 mod amend;
+pub(crate) mod copy;
 mod destination;
 mod drain;
 mod edits;
@@ -27,7 +28,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use roomkeeper_protocol::{Data, ErrorCode};
 use roomkeeper_types::{LifeId, MessageId, RoomName, Timestamp};
 
-use crate::copy::{RoomCopy, expire_copies, follow_closed_rooms};
+use self::copy::{RoomCopy, expire_copies, follow_closed_rooms};
 use crate::{Client, Draft, Error};
 pub(crate) use identity::Identity;
 pub use journal::StorageError;

@@ -9,10 +9,10 @@ use roomkeeper_types::{ItemKind, Offset, RoomName, Timestamp};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
+use super::copy::delete_copy;
 use super::destination::Destination;
 use super::queue::{Ended, Group, life_of, user_of};
 use super::{Mode, Shared, by_server_clock, now};
-use crate::copy::delete_copy;
 use crate::retry::BACKOFF;
 use crate::{Error, Room};
 

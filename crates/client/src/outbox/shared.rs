@@ -10,12 +10,12 @@ use roomkeeper_protocol::Data;
 use roomkeeper_types::{MessageId, RoomName};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
+use super::copy::RoomCopy;
 use super::drain::Reported;
 use super::identity::{Identity, Users};
 use super::queue::{Group, Queue};
 use super::receipt::{Receipt, Waiter};
 use super::{StorageError, now, sender};
-use crate::copy::RoomCopy;
 use crate::{Client, Draft, Error};
 
 /// Unsent messages are in memory too. With this many bytes of them `send` refuses more.

@@ -6,7 +6,7 @@ use roomkeeper_protocol::Data;
 use roomkeeper_types::{Attributes, ItemKind, MessageId, NodeId, Timestamp, UserId};
 
 use super::{Entry, Message, TimelineView};
-use crate::copy::Part;
+use crate::outbox::copy::Part;
 use crate::{Delivery, Gap, LogItem, Restored, TimelineStatus, Unsent};
 
 /// A room at one moment, with all that is known of each line.

@@ -1,4 +1,4 @@
-//! A view of a room's [copy](crate::copy) that lists its log: the newest messages, the gaps between them, and the unsent ones.
+//! A view of a room's [copy](crate::outbox::copy) that lists its log: the newest messages, the gaps between them, and the unsent ones.
 
 mod lines;
 
@@ -8,7 +8,7 @@ use roomkeeper_protocol::Data;
 use roomkeeper_types::{MessageId, NodeId, RoomName, Timestamp, UserId};
 use tokio::sync::watch;
 
-use crate::copy::{Part, RoomCopy, RoomState};
+use crate::outbox::copy::{Part, RoomCopy, RoomState};
 use crate::{Connection, Delivery, Error, Gap, Outbox, TimelineStatus};
 pub use lines::{Line, MessageLine, TimelineSnapshot};
 

@@ -14,7 +14,7 @@ use roomkeeper_types::{
 
 use super::WindowSnapshot;
 use super::totals::{lists_all_reactions, totals_of};
-use crate::copy::Retention;
+use crate::outbox::copy::Retention;
 use crate::{CurrentMessage, LogItem, MessagePage, PageQuery};
 
 pub(super) const MESSAGES_MAX: usize = 1_000;

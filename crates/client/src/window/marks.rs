@@ -3,7 +3,7 @@
 use roomkeeper_protocol as current;
 use roomkeeper_types::{MessageId, Offset, UserId};
 
-use crate::copy::{RoomCopy, read_position};
+use crate::outbox::copy::{RoomCopy, read_position};
 use crate::{Error, LogItem, Room};
 
 /// One mark moves the room's position past at most this many items.

@@ -1,4 +1,4 @@
-//! A live range of a room's messages or of a thread: a view of the room's [copy](crate::copy), and of the server's pages.
+//! A live range of a room's messages or of a thread: a view of the room's [copy](crate::outbox::copy), and of the server's pages.
 //!
 //! [`content`] applies items to messages, and [`totals`] counts their reactions. [`range`] decides what a window shows, [`pages`] reads
 //! from the server, and [`pager`] is the task that decides when. [`marks`] moves read positions.
@@ -18,7 +18,7 @@ use std::sync::{Arc, Weak};
 use roomkeeper_types::{Direction, LifeId, MessageId, Offset, RoomName, Start};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
-use crate::copy::RoomCopy;
+use crate::outbox::copy::RoomCopy;
 use crate::{Client, CurrentMessage, Error, Outbox, PageQuery, Unsent, ViewStatus};
 use content::Content;
 use pages::Pages;

@@ -14,7 +14,7 @@ use super::content::Content;
 use super::pages::{Pages, replaced};
 use super::range::Range;
 use super::{Load, ThreadMarks, WindowSnapshot};
-use crate::copy::RoomCopy;
+use crate::outbox::copy::RoomCopy;
 use crate::retry::{BACKOFF, at_least};
 use crate::{Error, PageQuery, TimelineStatus, ViewStatus};
 

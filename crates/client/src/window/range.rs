@@ -8,7 +8,7 @@ use roomkeeper_types::{
 
 use super::WindowSnapshot;
 use super::content::Content;
-use crate::copy::{Log, RoomState};
+use crate::outbox::copy::{Log, RoomState};
 use crate::{Error, LogItem, MessagePage, PageQuery, TimelineStatus, Unsent, ViewStatus};
 
 #[derive(Debug, Clone)]

@@ -11,7 +11,7 @@ use roomkeeper_types::{
 use super::WindowSnapshot;
 use super::content::{Content, MESSAGES_MAX, new_message};
 use super::range::Range;
-use crate::copy::{Log, Retention, RoomState};
+use crate::outbox::copy::{Log, Retention, RoomState};
 use crate::{LogItem, MessagePage, PageQuery, TimelineStatus};
 
 fn id(offset: u64) -> MessageId {
