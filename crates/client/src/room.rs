@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{
-    self as current, Command, Commit, CreateOk, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member,
+    self as protocol, Command, Commit, CreateOk, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member,
     Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
 };
 use roomkeeper_types::{ConsumerId, Life, MessageId, Offset, RoomName, UserId};
@@ -305,7 +305,7 @@ impl Room {
     ///
     /// # Errors
     /// As [`Room::subscribe`].
-    pub async fn history(&self, from: current::From, limit: u32) -> Result<LogPage, Error> {
+    pub async fn history(&self, from: protocol::From, limit: u32) -> Result<LogPage, Error> {
         let history =
             History { room: RoomRef::default(), from, limit: Some(limit), isolation: Isolation::Committed };
         match self.handle.call(Command::History(history)).await? {
@@ -322,12 +322,12 @@ impl Room {
         self.send_create(settings.into_create()).await
     }
 
-    pub(crate) async fn send_create(&self, create: current::Create) -> Result<CreateOk, Error> {
+    pub(crate) async fn send_create(&self, create: protocol::Create) -> Result<CreateOk, Error> {
         let has_meta = create.conversation.meta.is_some();
         let command = Command::Create(create);
         if has_meta {
             // JSON frames carry it as it is, and the server cannot say whose an unreadable frame was.
-            current::validate(&command, &current::Limits::default())?;
+            protocol::validate(&command, &protocol::Limits::default())?;
         }
         match self.handle.call(command).await? {
             Reply::Create(ok) => Ok(ok),
@@ -363,7 +363,7 @@ impl Room {
     }
 
     /// The last reply to a join.
-    pub(crate) fn last_join(&self) -> Option<current::JoinOk> {
+    pub(crate) fn last_join(&self) -> Option<protocol::JoinOk> {
         self.handle.shared.lock().joined.clone()
     }
 

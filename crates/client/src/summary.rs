@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use roomkeeper_protocol::{self as current, RoomRef, SUMMARY_VIEW, SummaryArgs, Watch};
+use roomkeeper_protocol::{self as protocol, RoomRef, SUMMARY_VIEW, SummaryArgs, Watch};
 use roomkeeper_types::{
     Actions, LifeId, MessageId, NotifyLevel, NotifySetting, Offset, RoomName, Timestamp, UnreadCounts,
     UnreadThread, UserId, thread_consumer,
@@ -85,8 +85,8 @@ impl Summary {
     }
 }
 
-impl From<current::Summary> for Summary {
-    fn from(summary: current::Summary) -> Self {
+impl From<protocol::Summary> for Summary {
+    fn from(summary: protocol::Summary) -> Self {
         Self {
             life: summary.life,
             first: summary.first,
@@ -164,7 +164,7 @@ impl SummarySnapshot {
         if let ViewStatus::Failed(error) = status {
             return Self::failed(error);
         }
-        match serde_json::from_slice::<Option<current::Summary>>(&value) {
+        match serde_json::from_slice::<Option<protocol::Summary>>(&value) {
             Ok(summary) => Self { summary: summary.map(Into::into), status },
             Err(error) => {
                 Self::failed(Error::Unreadable { url: "the server".into(), reason: error.to_string() })
@@ -256,7 +256,7 @@ impl Client {
     pub async fn summary_with(&self, room: &RoomName, query: SummaryQuery) -> Result<Summary, Error> {
         #[derive(Deserialize)]
         struct Body {
-            value: current::Summary,
+            value: protocol::Summary,
         }
         let args = query.into_args().map(|args| ("args", args));
         let path = format!("/v1/rooms/{}/views/{SUMMARY_VIEW}", room.in_path());
