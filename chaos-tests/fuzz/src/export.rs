@@ -29,7 +29,7 @@ fn parse(input: &Bytes) -> bool {
 
 /// With a lineage, as every node from format 4 on writes it. Without one, the reader would apply the rules for generated files.
 fn export(shard: &Shard) -> String {
-    shard.write(Writer::open(&shard.rows, &ROOM.parse().unwrap(), true).unwrap().unwrap())
+    shard.write(Writer::open(&shard.rows, &ROOM.parse().unwrap()).unwrap().unwrap())
 }
 
 /// Shards that have imported the samples.

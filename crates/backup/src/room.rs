@@ -51,7 +51,7 @@ impl Repository {
     ) -> Result<Option<BoxStream<'static, Result<Bytes, Error>>>, Error> {
         let shard = self.shard_of(manifest, room).await?;
         let name = room.clone();
-        let Some(mut writer) = shard.read(move |rows| Writer::open(rows, &name, true)).await? else {
+        let Some(mut writer) = shard.read(move |rows| Writer::open(rows, &name)).await? else {
             return Ok(None);
         };
         writer.set_as_of(as_of);

@@ -383,7 +383,7 @@ async fn one_room_is_read_as_its_export_from_a_small_part_of_the_backup() {
             .is_none()
     );
 
-    let mut writer = roomkeeper_export::Writer::open(&fake.rows, &room, true).unwrap().unwrap();
+    let mut writer = roomkeeper_export::Writer::open(&fake.rows, &room).unwrap().unwrap();
     writer.set_as_of(AsOf::new(manifest.time));
     let mut expected = Vec::new();
     while let Some(roomkeeper_export::Segment::Lines(lines)) = writer.page(&fake.rows, 1 << 20).unwrap() {

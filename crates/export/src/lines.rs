@@ -206,17 +206,11 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D
 }
 
 impl HeaderLine {
-    pub(crate) fn new(
-        version: u64,
-        room: &RoomName,
-        header: Header,
-        next: Offset,
-        lineage: Vec<Ancestor>,
-    ) -> Self {
+    pub(crate) fn new(room: &RoomName, header: Header, next: Offset, lineage: Vec<Ancestor>) -> Self {
         let Header { created, creator, first, options, app } = header;
         let app = app.map(|(name, version)| App { name, version });
         Self {
-            version,
+            version: VERSION,
             room: room.to_string(),
             as_of: None,
             created,

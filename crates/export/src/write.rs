@@ -26,31 +26,22 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// `None`: the rows have no room of this name. Set `has_lineage` unless the cluster may still run a release before format 4.
+    /// `None`: the rows have no room of this name.
     ///
     /// # Errors
     /// The rows could not be read.
-    pub fn open(rows: &impl Rows, room: &RoomName, has_lineage: bool) -> Result<Option<Self>, RowsError> {
+    pub fn open(rows: &impl Rows, room: &RoomName) -> Result<Option<Self>, RowsError> {
         let Some(records) = Records::open(rows, room)? else { return Ok(None) };
-        Self::of(rows, records, has_lineage).map(Some)
+        Self::of(rows, records).map(Some)
     }
 
     /// Like `open`, for records that were already opened in these rows.
     ///
     /// # Errors
     /// The rows could not be read.
-    pub fn of(rows: &impl Rows, records: Records, has_lineage: bool) -> Result<Self, RowsError> {
-        // The oldest version that can say all of it, so that earlier releases import it.
-        let version = if records.need_format_5(rows)? {
-            3
-        } else if has_lineage || records.need_format_4(rows)? {
-            2
-        } else {
-            1
-        };
-        let lineage = if has_lineage { records.lineage(rows)? } else { Vec::new() };
-        let header =
-            HeaderLine::new(version, records.name(), records.header(), records.next_offset(), lineage);
+    pub fn of(rows: &impl Rows, records: Records) -> Result<Self, RowsError> {
+        let lineage = records.lineage(rows)?;
+        let header = HeaderLine::new(records.name(), records.header(), records.next_offset(), lineage);
         Ok(Self {
             header: Some(header),
             records: Some(records),
@@ -70,9 +61,9 @@ impl Writer {
             || self.records.as_ref().is_some_and(Records::have_settings)
     }
 
-    /// Dates the export, unless it has version 1. Call it before the first page.
+    /// Dates the export. Call it before the first page.
     pub fn set_as_of(&mut self, as_of: AsOf) {
-        if let Some(header) = self.header.as_mut().filter(|header| header.version > 1) {
+        if let Some(header) = &mut self.header {
             header.as_of = Some(as_of);
         }
     }

@@ -31,7 +31,7 @@ pub async fn export(
     let time = room.rooms.host().clock().now();
     let (view, name) = (room.current_view().await?, room.name.clone());
     room.find_in(&view, life).await?;
-    let writer = room.read(&view, move |view| Writer::open(view, &name, true)).await?;
+    let writer = room.read(&view, move |view| Writer::open(view, &name)).await?;
     let mut writer = writer.ok_or_else(|| errors::not_found(&room.name))?;
     // Only then, so that other rooms give the same export until they change.
     if writer.needs_date() {
@@ -49,7 +49,7 @@ pub(crate) async fn export_trashed(
     let view = room.current_view().await?;
     let open = move |view: &View| {
         let trashed = trash::find(view, life)?;
-        trashed.map(|trashed| Writer::of(view, Records::of(life, trashed.row), true)).transpose()
+        trashed.map(|trashed| Writer::of(view, Records::of(life, trashed.row))).transpose()
     };
     let mut writer = room.read(&view, open).await?.ok_or_else(|| errors::not_found(&room.name))?;
     // The erasures that have finished by now have reached it.

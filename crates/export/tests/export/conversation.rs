@@ -22,15 +22,6 @@ fn sample_is_imported_and_exported_unchanged() {
 }
 
 #[test]
-fn mentions_alone_make_an_export_version_3() {
-    let lines: Vec<_> = SAMPLE.lines().collect();
-    let sample = [lines[0], lines[2], lines[3], "{\"end\":{\"records\":2}}\n"].join("\n");
-    let mut shard = Shard::new();
-    shard.import("team", &sample, false).unwrap();
-    assert_eq!(shard.export("team"), sample);
-}
-
-#[test]
 fn imported_restriction_ends_at_its_time() {
     let mut shard = Shard::new();
     shard.import("team", SAMPLE, false).unwrap();
@@ -86,7 +77,7 @@ fn export_with_settings_is_dated_so_that_those_made_after_an_erasure_stay() {
     let room = "team".parse().unwrap();
     let mut shard = Shard::new();
     shard.import("team", SAMPLE, false).unwrap();
-    assert!(Writer::open(&shard.rows, &room, true).unwrap().unwrap().needs_date());
+    assert!(Writer::open(&shard.rows, &room).unwrap().unwrap().needs_date());
 
     // The erasure is newer than every item.
     let erased = Erased {

@@ -83,7 +83,7 @@ fn shard_with_objects() -> Shard {
 
 fn export_from_objects(left_out: HashSet<FileId>) -> String {
     let shard = shard_with_objects();
-    let mut writer = Writer::open(&shard.rows, &"team".parse().unwrap(), false).unwrap().unwrap();
+    let mut writer = Writer::open(&shard.rows, &"team".parse().unwrap()).unwrap().unwrap();
     writer.leave_out(left_out);
     let lines = |segment| match segment {
         Segment::Lines(lines) => lines,
@@ -95,7 +95,7 @@ fn export_from_objects(left_out: HashSet<FileId>) -> String {
     };
     let pages: Vec<_> =
         std::iter::from_fn(|| writer.page(&shard.rows, 1 << 20).unwrap()).map(lines).collect();
-    String::from_utf8(pages.concat()).unwrap()
+    crate::shard::without_lineage(&String::from_utf8(pages.concat()).unwrap())
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn files_in_objects_are_exported_like_embedded_ones() {
 #[test]
 fn spool_drops_its_view_before_the_first_object_if_the_rest_fits() {
     let shard = shard_with_objects();
-    let open = || Writer::open(&shard.rows, &"team".parse().unwrap(), false).unwrap().unwrap();
+    let open = || Writer::open(&shard.rows, &"team".parse().unwrap()).unwrap().unwrap();
     let mut writer = open();
     let expected: Vec<Segment> = std::iter::from_fn(|| writer.page(&shard.rows, 0).unwrap()).collect();
     for (bytes_max, keeps_view) in [(1 << 20, false), (1, true)] {

@@ -1,6 +1,6 @@
 //! Reading and writing the file.
 
-use crate::shard::{Shard, parse};
+use crate::shard::{Shard, parse, without_lineage};
 use crate::{ROOM, VERSION_1, with_access};
 use roomkeeper_room::Table;
 
@@ -38,8 +38,7 @@ fn sample_of_version_3_keeps_the_origin_of_a_grant() {
 #[test]
 fn missing_access_and_odd_times_are_refused_with_their_line_unless_a_release_may_have_written_them() {
     let exported = include_str!("version-2.jsonl");
-    let (header, records) = exported.split_once('\n').unwrap();
-    let generated = format!("{}}}}}\n{records}", header.split_once(r#","lineage""#).unwrap().0);
+    let generated = without_lineage(exported);
     assert!(parse(&generated).unwrap_err().starts_with("line 1: options.access: expected"));
     let generated = with_access(&generated);
     parse(&generated).unwrap();

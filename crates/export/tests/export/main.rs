@@ -13,7 +13,8 @@ mod shard;
 const VERSION_1: &str = include_str!("version-1.jsonl");
 const ROOM: &str = "quiz:1";
 
-/// A sample of an open room as this release writes it. Earlier ones left its access out.
+/// A sample of an open room as this release writes it. Earlier ones had other versions, and left its access out.
 fn with_access(sample: &str) -> String {
+    let sample = sample.replacen(r#"{"export":{"version":1,"#, r#"{"export":{"version":3,"#, 1);
     sample.replacen(r#""proofs":true"#, r#""proofs":true,"access":"token""#, 1)
 }

@@ -96,7 +96,7 @@ impl Shard {
 
     /// Without a lineage, so that equal rooms give equal text.
     pub(crate) fn export(&self, room: &str) -> String {
-        self.write(Writer::open(&self.rows, &room.parse().unwrap(), false).unwrap().unwrap())
+        without_lineage(&self.write(Writer::open(&self.rows, &room.parse().unwrap()).unwrap().unwrap()))
     }
 
     /// In pages of one row.
@@ -128,4 +128,9 @@ impl Shard {
             self.apply(Command::Sweep(dues));
         }
     }
+}
+
+pub(crate) fn without_lineage(export: &str) -> String {
+    let (header, records) = export.split_once('\n').unwrap();
+    format!("{}}}}}\n{records}", header.split_once(r#","lineage""#).unwrap().0)
 }

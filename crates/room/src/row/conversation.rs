@@ -69,11 +69,6 @@ impl Conversation {
         self.settings.total() > 0 || self.restrictions > 0
     }
 
-    /// Whether an export has any of it.
-    pub(crate) fn is_exported(self) -> bool {
-        Self { creator_kind: CreatorKind::Unknown, revision: 0, ..self } != Self::default()
-    }
-
     pub(super) fn put(self, out: &mut impl BufMut) {
         let creator_kind = match self.creator_kind {
             CreatorKind::Unknown => 0,

@@ -96,44 +96,6 @@ impl Records {
         self.room.conversation.has_user_rows()
     }
 
-    /// Whether some records may be files, or messages that describe files.
-    #[must_use]
-    pub fn have_files(&self) -> bool {
-        self.room.files.is_some()
-    }
-
-    /// Whether some records need format 4.
-    ///
-    /// # Errors
-    /// The rows could not be read.
-    pub fn need_format_4<R: Rows>(&self, rows: &R) -> Result<bool, RowsError> {
-        let mut has_row = false;
-        for range in [Table::Author, Table::Sender].map(|table| table.of_life(self.life)) {
-            scan_while(rows, (&range.start, &range.end), Order::Forward, |_, _| {
-                has_row = true;
-                Ok(false)
-            })?;
-        }
-        Ok(has_row)
-    }
-
-    /// Whether some records may need format 5: those of a conversation or of files, or a grant with an origin.
-    ///
-    /// # Errors
-    /// The rows could not be read.
-    pub fn need_format_5<R: Rows>(&self, rows: &R) -> Result<bool, RowsError> {
-        if self.room.conversation.is_exported() || self.have_files() {
-            return Ok(true);
-        }
-        let grants = Table::Grant.of_life(self.life);
-        let mut has_origin = false;
-        scan_while(rows, (&grants.start, &grants.end), Order::Forward, |key, value| {
-            has_origin = self.exported(GrantRow::decode(key, value)?.since).origin().is_some();
-            Ok(!has_origin)
-        })?;
-        Ok(has_origin)
-    }
-
     /// Omits an origin that a reader of the export can derive: the start's own offset, in the exported life.
     fn exported(&self, start: GrantStart) -> GrantStart {
         let offset = start.offset();
