@@ -203,7 +203,7 @@ components:
         leave: {$ref: "#/components/schemas/leave"}
         delete: {$ref: "#/components/schemas/delete"}
       examples:
-        - {"id": 1, "hello": {"user": "ann", "device": "laptop", "client": "docs 1.0", "features": ["files"]}}
+        - {"id": 1, "hello": {"user": "ann", "device": "laptop", "client": "docs 1.0"}}
         - {"id": 2, "create": {"room": "talk", "options": {"retain_messages": 1000, "max_members": 50}}}
         - {"id": 3, "join": {"room": "talk", "from": "committed", "consumer": "laptop", "credit": 50, "isolation": "uncommitted", "presence": true}}
         - {"id": 4, "publish": {"room": "talk", "messages": [{"id": "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e11", "data": {"text": "hello"}}]}}

@@ -19,7 +19,7 @@ import type { Platform } from "../platform/platform.js";
 import { byteLength } from "../base/json.js";
 
 /** What every `hello` says about this client. */
-const CLIENT = { client: "roomkeeper-ts 0.8.0", features: ["files", "compact"] } as const;
+const CLIENT = { client: "roomkeeper-ts 0.8.0", features: ["compact"] } as const;
 /** Time limit for the handshake, and the shortest one for the reply to `hello`. */
 const OPEN_MS = 10_000;
 /** How long a call waits for the first connection, or the next one after a planned close. That leaves time for a second node if the first is silent. */

@@ -40,7 +40,6 @@ export interface Item {
   ref?: string;
   unread?: boolean;
   mentions?: Mentions;
-  /** Empty if the server has withheld the list from a client without files. */
   files?: readonly MessageFile[];
   thread?: boolean;
   redacted?: boolean;

@@ -6,7 +6,6 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver};
@@ -127,24 +126,6 @@ impl Deliveries {
                 None => self.ready().await,
             }
         }
-    }
-
-    /// The delivery for a client of the JSON protocol. Released clients keep unknown fields after a redaction, so they get no files.
-    #[must_use]
-    pub fn for_json(&self, mut delivery: Delivery) -> Delivery {
-        if self.client.knows_files.load(Ordering::Relaxed) {
-            return delivery;
-        }
-        match &mut delivery {
-            Delivery::Reply(_, result, _) => result.iter_mut().for_each(Reply::withhold_files),
-            Delivery::Push(push) => {
-                if let Some(withheld) = push.with_files_withheld() {
-                    *push = withheld;
-                }
-            }
-            Delivery::Close(..) => {}
-        }
-        delivery
     }
 
     /// Whether the node's budget for unread bytes has room for so many more of this client's.

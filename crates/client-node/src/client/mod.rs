@@ -226,8 +226,6 @@ pub struct Client {
     limits: Limits,
     sends_heartbeats: AtomicBool,
     is_in_background: AtomicBool,
-    /// Whether any `hello` has named the feature `files`.
-    knows_files: AtomicBool,
     /// Whether any `hello` has named the feature `compact`.
     is_compact: AtomicBool,
     /// With that feature: its last read mark, which needs no echo. One is enough, because a user reads one room at a time.
@@ -272,7 +270,6 @@ impl Client {
             limits: rooms.config().limits,
             sends_heartbeats: AtomicBool::new(false),
             is_in_background: AtomicBool::new(false),
-            knows_files: AtomicBool::new(false),
             is_compact: AtomicBool::new(false),
             last_mark: Mutex::new(None),
             stop: rooms.stop().child_token(),
@@ -416,7 +413,6 @@ impl Client {
             self.resumed.get_or_init(|| earlier.clone());
         }
         self.is_in_background.store(hello.background, Ordering::Relaxed);
-        self.knows_files.fetch_or(hello.features.files, Ordering::Relaxed);
         self.is_compact.fetch_or(hello.features.compact, Ordering::Relaxed);
         self.renewed.notify_one();
         let Some(peer) = &self.peer else { return Ok(()) };

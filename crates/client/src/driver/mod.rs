@@ -55,7 +55,6 @@ pub(crate) fn spawn(client: Client, role: Role, connection: watch::Sender<Connec
         user: config.user.clone(),
         device: config.device.clone(),
         client: Some(concat!("roomkeeper-rust/", env!("CARGO_PKG_VERSION")).into()),
-        features: roomkeeper_protocol::Features { files: true, compact: false },
         ..Default::default()
     };
     let settings =

@@ -80,13 +80,6 @@ impl SharedPush {
         &self.encoded(|push| Protobuf(Codec::Proto.encode_push(push).into_bytes())).0
     }
 
-    /// As [`Push::with_files_withheld`]. All connections share the result, and so its encodings.
-    pub fn with_files_withheld(&self) -> Option<Arc<Self>> {
-        struct Withheld(Option<Arc<SharedPush>>);
-
-        self.encoded(|push| Withheld(push.with_files_withheld().map(Self::new))).0.clone()
-    }
-
     /// Charges for the push until it is dropped, unless another of the clients that share it has paid.
     pub fn charge_once(
         &self,

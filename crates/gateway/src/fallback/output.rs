@@ -131,7 +131,7 @@ impl Output {
     }
 
     pub(super) fn add(&mut self, chunk: &mut Chunk, delivery: Delivery) {
-        let frame = match self.deliveries.for_json(delivery) {
+        let frame = match delivery {
             // A heartbeat in the short form has no reply.
             Delivery::Reply(0, result, _) if result.is_ok() => return,
             Delivery::Reply(id, result, claim) => {

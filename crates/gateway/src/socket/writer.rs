@@ -91,10 +91,6 @@ where
                 () = &mut check => check.as_mut().reset(self.check_client().await?),
             }
             while let Some(delivery) = deliveries.next_of_write().await {
-                let delivery = match codec {
-                    Codec::Json => deliveries.for_json(delivery),
-                    Codec::Proto => delivery,
-                };
                 match delivery {
                     // A heartbeat in the short form has no reply.
                     Delivery::Reply(0, result, _) if result.is_ok() => {}

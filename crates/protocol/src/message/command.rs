@@ -10,8 +10,8 @@ use roomkeeper_types::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Conversation, Data, Describe, FILES_FEATURE, Grant, Grants, Links, Notify, Page, Restrict, Revoke,
-    Search, Summaries, Unread, content_size,
+    Conversation, Data, Describe, Grant, Grants, Links, Notify, Page, Restrict, Revoke, Search, Summaries,
+    Unread, content_size,
 };
 use crate::codec::{self, fields};
 
@@ -127,8 +127,6 @@ pub const COMPACT_FEATURE: &str = "compact";
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<String>", into = "Vec<String>")]
 pub struct Features {
-    /// It removes a message's files from its copies when the message is redacted. Other JSON clients get `"files": []`.
-    pub files: bool,
     /// It leaves unchanged rooms out of heartbeats, reads [`ViewPush::changes`](crate::ViewPush::changes), and needs no echo of its
     /// user's signals or its own read marks. It gets [`HelloOk::nodes`](crate::HelloOk::nodes).
     pub compact: bool,
@@ -137,15 +135,13 @@ pub struct Features {
 // `From` is a type of this module, so the trait is written with its path.
 impl std::convert::From<Vec<String>> for Features {
     fn from(names: Vec<String>) -> Self {
-        let has = |feature| names.iter().any(|name| name == feature);
-        Self { files: has(FILES_FEATURE), compact: has(COMPACT_FEATURE) }
+        Self { compact: names.iter().any(|name| name == COMPACT_FEATURE) }
     }
 }
 
 impl std::convert::From<Features> for Vec<String> {
-    fn from(Features { files, compact }: Features) -> Self {
-        let names = [files.then_some(FILES_FEATURE), compact.then_some(COMPACT_FEATURE)];
-        names.into_iter().flatten().map(str::to_owned).collect()
+    fn from(Features { compact }: Features) -> Self {
+        Vec::from_iter(compact.then(|| COMPACT_FEATURE.to_owned()))
     }
 }
 

@@ -1,14 +1,13 @@
 //! A message's files, `links`, and what files add to `hello`.
 
 use roomkeeper_protocol::{
-    Codec, Command, CommandKind, CurrentMessage, Features, HelloLimits, HelloOk, HistoryOk, Item, Limits,
-    LinksOk, PageOk, Push, Relations, Reply, ServerFrame, decode_links_json, encode_item_json,
-    encode_reply_json,
+    Command, CurrentMessage, Features, HelloLimits, HelloOk, HistoryOk, Item, Limits, LinksOk, PageOk,
+    Relations, Reply, decode_links_json, encode_reply_json,
 };
 use roomkeeper_types::{Attachment, Attributes, FileId, Offset, Timestamp};
 
 use crate::common::refusal::{BAD, decode, refused};
-use crate::common::{hello_ok, id, item, json, room};
+use crate::common::{hello_ok, id, item, json};
 use crate::conversations::{command_returns, frame};
 
 const PHOTO: &str =
@@ -156,38 +155,12 @@ fn hello_names_the_clients_features_and_unknown_ones_are_ignored() {
         other => panic!("{other:?}"),
     };
     assert_eq!(
-        features(command_returns("hello", r#"{"features":["files"]}"#)),
-        Features { files: true, compact: false }
+        features(command_returns("hello", r#"{"features":["files","compact"]}"#)),
+        Features { compact: true }
     );
     for fields in ["{}", r#"{"features":null}"#, r#"{"features":["later"]}"#] {
         assert_eq!(features(decode(&frame("hello", fields)).unwrap()), Features::default());
     }
-}
-
-#[test]
-fn pushes_are_copied_only_to_withhold_files() {
-    let plain = || item(5, json("2"));
-    let pushes: [fn(Vec<Item>) -> Push; 2] =
-        [|items| Push::Messages { room: room("a"), items }, |items| Push::Sync { room: room("a"), items }];
-    for push in pushes {
-        assert_eq!(push(vec![plain()]).with_files_withheld(), None);
-        let expected = push(vec![withheld(), plain()]);
-        assert_eq!(push(vec![with_file(), plain()]).with_files_withheld(), Some(expected));
-    }
-}
-
-#[test]
-fn history_and_pages_withhold_files_as_an_empty_list() {
-    let replies: [fn(Item) -> Reply; 2] = [history, page];
-    for reply in replies {
-        let mut sent = reply(with_file());
-        sent.withhold_files();
-        assert_eq!(sent, reply(withheld()));
-    }
-    assert!(encode_item_json(&withheld()).ends_with(br#""files":[],"data":1}"#));
-    let sent = Codec::Json.encode_reply(7, &Ok(history(withheld())));
-    let read = Codec::Json.decode_server(&sent, |_| Some(CommandKind::History));
-    assert_eq!(read, Ok(Some(ServerFrame::Reply(7, Ok(history(withheld()))))));
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn command_with_every_field_returns() {
         session: text("s-1"),
         client: text("roomkeeper-rs/0.1"),
         background: true,
-        features: roomkeeper_protocol::Features { files: true, compact: true },
+        features: roomkeeper_protocol::Features { compact: true },
         unknown: None,
     }));
     request_returns(Command::Join(Join { skip_items: true, ..Join::default() }));

@@ -268,7 +268,6 @@ impl Connection {
     }
 
     fn hello(&mut self, hello: &Hello) -> Result<Reply, Error> {
-        assert!(hello.features.files, "a real node would withhold the files of messages");
         self.hello = hello.clone();
         *self.state.last_greeted.lock() = hello.token.as_ref().and_then(|token| user_of(token.secret()));
         let ttl = self.state.check_token(hello.token.as_ref().map(|token| token.secret()))?;

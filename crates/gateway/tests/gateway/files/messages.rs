@@ -6,17 +6,13 @@ use super::{User, assert_refused, photo};
 use crate::common::{Fallback, Way, one_node, two_nodes, uuid};
 
 #[tokio::test(start_paused = true)]
-async fn json_sockets_get_files_only_if_they_know_them() {
+async fn every_socket_gets_the_files() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;
         let ann = User::named(&other.url, "ann");
         let id = ann.upload("x").await;
         let files = json!([photo(&id, 1)]);
-        let (mut released, _) = way.join((&owner, &other), "team", "bob", json!({})).await;
-        let (mut current, _) = way.join((&owner, &other), "team", "cat", json!({})).await;
-        current.ok("hello", json!({ "features": ["files"] })).await;
-        // A `hello` that only renews a token takes no feature away.
-        current.ok("hello", json!({})).await;
+        let (mut client, _) = way.join((&owner, &other), "team", "bob", json!({})).await;
         let mut sender = way.open(&owner, &other, "team", "ann").await;
         sender
             .ok(
@@ -25,30 +21,22 @@ async fn json_sockets_get_files_only_if_they_know_them() {
             )
             .await;
 
-        let withheld = if way == Way::FarProto { files.clone() } else { json!([]) };
-        for (client, expected) in [(&mut released, &withheld), (&mut current, &files)] {
-            assert_eq!(client.messages(1).await[0]["files"], *expected, "{way:?}");
-            let history = client.ok("history", json!({ "room": "team", "from": "beginning" })).await;
-            assert_eq!(history["items"][0]["files"], *expected, "{way:?}");
-            let summary = client.ok("watch", json!({ "room": "team", "view": "~cluster:summary" })).await;
-            assert_eq!(summary["value"]["last"]["files"], files, "{way:?}");
-        }
+        assert_eq!(client.messages(1).await[0]["files"], files, "{way:?}");
+        let history = client.ok("history", json!({ "room": "team", "from": "beginning" })).await;
+        assert_eq!(history["items"][0]["files"], files, "{way:?}");
+        let summary = client.ok("watch", json!({ "room": "team", "view": "~cluster:summary" })).await;
+        assert_eq!(summary["value"]["last"]["files"], files, "{way:?}");
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn fallback_withholds_files_as_a_socket_does_and_plain_http_never() {
+async fn fallback_and_plain_http_get_the_files() {
     let (_cluster, owner, other) = two_nodes().await;
     let ann = User::named(&other.url, "ann");
     let files = json!([photo(&ann.send("x").await, 1)]);
-    for (hello, expected) in [(json!({}), json!([])), (json!({ "features": ["files"] }), files.clone())] {
-        let mut client = Fallback::open(&other, &owner, hello, false).await;
-        assert_eq!(
-            client.call("page", json!({ "room": "team" })).await.unwrap()["items"][0]["files"],
-            expected
-        );
-    }
+    let mut client = Fallback::open(&other, &owner, json!({}), false).await;
+    assert_eq!(client.call("page", json!({ "room": "team" })).await.unwrap()["items"][0]["files"], files);
     assert_eq!(ann.rest().get(&ann.path("messages?route=proxy")).await.body["items"][0]["files"], files);
 }
 
