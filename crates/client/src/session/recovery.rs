@@ -17,7 +17,7 @@ use crate::{Error, Event};
 /// The state that a session shares with its handles.
 #[derive(Debug, Default)]
 pub(crate) struct SharedState {
-    /// The last reply to a join, with the fields that the released type lacks.
+    /// The last reply to a join.
     pub(crate) joined: Option<JoinOk>,
     /// Whether that reply came on the current connection.
     pub(crate) is_joined: bool,

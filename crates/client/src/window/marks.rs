@@ -1,6 +1,6 @@
 //! Moves the read positions of a window's room and thread.
 
-use roomkeeper_protocol as current;
+use roomkeeper_protocol::From;
 use roomkeeper_types::{MessageId, Offset, UserId};
 
 use crate::outbox::copy::{RoomCopy, read_position};
@@ -29,8 +29,8 @@ async fn pass_thread(room: &Room, root: MessageId, end: Offset) -> Result<(), Er
     if read >= end {
         return Ok(());
     }
-    let page = match room.history(current::From::Offset(read.next()), ITEMS_MAX).await {
-        Err(Error::Trimmed { .. }) => room.history(current::From::Beginning, ITEMS_MAX).await?,
+    let page = match room.history(From::Offset(read.next()), ITEMS_MAX).await {
+        Err(Error::Trimmed { .. }) => room.history(From::Beginning, ITEMS_MAX).await?,
         page => page?,
     };
     let reader = room.connect().await?.user;
