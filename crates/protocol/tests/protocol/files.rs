@@ -36,7 +36,7 @@ fn with_file() -> Item {
     Item { attributes: Attributes::default().with_files(vec![file]).boxed(), ..item(4, json("1")) }
 }
 
-fn withheld() -> Item {
+fn without_files() -> Item {
     let mut attributes = Attributes::default();
     attributes.files = Some(Vec::new());
     Item { attributes: attributes.boxed(), ..with_file() }
@@ -165,5 +165,5 @@ fn hello_names_the_clients_features_and_unknown_ones_are_ignored() {
 
 #[test]
 fn size_of_an_item_includes_its_descriptions_of_files() {
-    assert!(with_file().content_size() > withheld().content_size() + "plan.pdf".len());
+    assert!(with_file().content_size() > without_files().content_size() + "plan.pdf".len());
 }
