@@ -155,10 +155,10 @@ fn hello_names_the_clients_features_and_unknown_ones_are_ignored() {
         other => panic!("{other:?}"),
     };
     assert_eq!(
-        features(command_returns("hello", r#"{"features":["files","compact"]}"#)),
+        features(command_returns("hello", r#"{"features":["compact"]}"#)),
         Features { compact: true }
     );
-    for fields in ["{}", r#"{"features":null}"#, r#"{"features":["later"]}"#] {
+    for fields in ["{}", r#"{"features":null}"#, r#"{"features":["files","later"]}"#] {
         assert_eq!(features(decode(&frame("hello", fields)).unwrap()), Features::default());
     }
 }
