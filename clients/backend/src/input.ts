@@ -1,4 +1,5 @@
 /** Reads and checks what comes from outside the package. */
+import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
 
 export function isUser(user: unknown): user is string {
@@ -15,9 +16,10 @@ export function checkUser(user: string): void {
 /** Errors name the file, and never repeat its content. */
 export function parseSecretFile<Secret>(path: string | URL, parse: (text: string) => Secret): Secret {
   if (/-----BEGIN|whsec_[\w+/=]{32}/.test(String(path))) throw new TypeError("expected the name of a file, got its content");
-  const text = readFileSync(path, "utf8");
+  const bytes = readFileSync(path);
+  if (!isUtf8(bytes)) throw new TypeError(`${path}: expected text in UTF-8: save the file in that encoding`);
   try {
-    return parse(text);
+    return parse(bytes.toString());
   } catch (error) {
     throw new TypeError(`${path}: ${(error as Error).message}`);
   }

@@ -154,10 +154,7 @@ fn hello_names_the_clients_features_and_unknown_ones_are_ignored() {
         Command::Hello(hello) if hello.unknown.is_none() => hello.features,
         other => panic!("{other:?}"),
     };
-    assert_eq!(
-        features(command_returns("hello", r#"{"features":["compact"]}"#)),
-        Features { compact: true }
-    );
+    assert_eq!(features(command_returns("hello", r#"{"features":["compact"]}"#)), Features { compact: true });
     for fields in ["{}", r#"{"features":null}"#, r#"{"features":["files","later"]}"#] {
         assert_eq!(features(decode(&frame("hello", fields)).unwrap()), Features::default());
     }

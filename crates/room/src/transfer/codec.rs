@@ -175,6 +175,7 @@ impl Record {
                 | Self::Author(Some(user))
                 | Self::Notify(user, _)
                 | Self::Restriction(user, _)
+                | Self::FormerGrant(user, _)
                 | Self::Sender(_, Sender { from: user, .. }) => user.as_str().len(),
                 Self::Row { key, value } => key.len() + value.len(),
                 Self::Timer { event, .. } => event.len(),
@@ -252,6 +253,11 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
             out.put_name(user.as_str());
             put_setting(out, *setting);
         }
+        Record::FormerGrant(user, actions) => {
+            out.put_u8(25);
+            out.put_name(user.as_str());
+            out.put_u8(actions.bits());
+        }
         Record::Restriction(user, until) => {
             out.put_u8(22);
             out.put_name(user.as_str());
@@ -305,6 +311,7 @@ fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
             folder: step.option(Reader::string)?,
         }),
         24 => Record::Piece(step.file_id()?, Piece::read(step, whole)?),
+        25 => Record::FormerGrant(step.user()?, step.actions()?),
         _ => return Err("unknown kind of record"),
     })
 }

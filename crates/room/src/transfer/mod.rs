@@ -140,6 +140,9 @@ pub enum Record {
     Notify(UserId, NotifySetting),
     /// The end of a user's restriction. From format 5 on.
     Restriction(UserId, Timestamp),
+    /// A user's actions in the room that the import replaces. What the staged grants lack of them is recorded as revoked. No export has
+    /// this record. From format 8 on.
+    FormerGrant(UserId, Actions),
     /// A file or thumbnail, which follows its message. An import may leave one out: the message then keeps only the description. From
     /// format 5 on.
     File(FileRecord),

@@ -59,6 +59,8 @@ pub(crate) struct Removals<'a> {
     filter: Filter,
     keeps_grants: bool,
     keeps_settings: bool,
+    /// Whether the file is from another system, and so says who has left its room.
+    decides_members: bool,
     /// The export's grants with their lines, held back if `keeps_grants`.
     saved: BTreeMap<UserId, (usize, Grant)>,
     /// The later revocations that the export names. This cluster may not know them.
@@ -83,6 +85,7 @@ impl<'a> Removals<'a> {
                 .map_err(refusal)?,
             keeps_grants: wants_current && header.options.access == Access::Granted,
             keeps_settings: wants_current,
+            decides_members: reader.is_generated() && !wants_current,
             saved: BTreeMap::new(),
             revocations: reader.as_of().map(|as_of| as_of.revocations.clone()).unwrap_or_default(),
             has_lost_manager: false,
@@ -222,6 +225,15 @@ impl<'a> Removals<'a> {
             .into_values()
             .map(|(line, Grant { user, actions, since, .. })| (line, Record::Grant { user, actions, since }))
             .collect())
+    }
+
+    /// The members of the replaced room, if the file decides who stays. So no restore brings the others back.
+    pub(crate) async fn former_grants(&self) -> Result<Vec<Numbered>, Error> {
+        let replaced = self.originals.iter().find(|it| it.name == self.import.room && it.is_granted);
+        let records_revocations = self.decides_members && self.import.rooms.host().is_upgrade_finished();
+        let Some(replaced) = replaced.filter(|_| records_revocations) else { return Ok(Vec::new()) };
+        let grants = self.current_grants(replaced).await?.into_values();
+        Ok(grants.map(|(line, grant)| (line, Record::FormerGrant(grant.user, grant.actions))).collect())
     }
 
     /// The latest grants of those of these users who have lost actions, as the originals and the export know them.
