@@ -21,7 +21,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use crate::outbox::copy::RoomCopy;
 use crate::{Client, CurrentMessage, Error, Outbox, PageQuery, Unsent, ViewStatus};
 use content::Content;
-use pages::Pages;
+use pages::{Pages, Source};
 
 /// Consecutive messages of a room or thread, kept in their latest state. Cheap to clone; it leaves the room with the last clone.
 ///
@@ -95,7 +95,7 @@ impl Client {
     pub async fn window(&self, room: &RoomName, query: PageQuery) -> Result<Window, Error> {
         // Before the page, which may miss a mark.
         let marks = self.thread_marks.subscribe();
-        let content = Pages { client: self, room, query }.open(query).await?;
+        let content = Pages { source: Source::Request(self, room), query }.open(query).await?;
         let outbox = Outbox::without_folder(self.clone());
         let copy = outbox.copy(room, Some(content.life));
         Ok(Window::start(outbox, copy, query, Some(content), marks))

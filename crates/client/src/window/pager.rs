@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, interval_at, sleep, sleep_until};
 
 use super::content::Content;
-use super::pages::{Pages, replaced};
+use super::pages::{Pages, Source, replaced};
 use super::range::Range;
 use super::{Load, ThreadMarks, WindowSnapshot};
 use crate::outbox::copy::RoomCopy;
@@ -162,7 +162,7 @@ impl Pager {
 
     async fn fetch(&self, end: Option<Direction>) -> Result<Content, Error> {
         let (room, query) = (self.copy.connection().await?, self.range.query);
-        let pages = Pages { client: &room.client, room: room.name(), query };
+        let pages = Pages { source: Source::Socket(&room), query };
         let mut content = match self.range.pages.clone() {
             Some(content) if end.is_some() => content,
             Some(content) => pages.refresh(content).await?,

@@ -4,22 +4,42 @@ use roomkeeper_protocol::ErrorCode;
 use roomkeeper_types::{Direction, MessageId, RoomName, Start};
 
 use super::content::Content;
-use crate::{Client, Error, MessagePage, PageQuery};
+use crate::{Client, Error, MessagePage, PageQuery, Room};
 
 /// If more messages are in doubt, the whole window is loaded again instead.
 const REREADS_MAX: usize = 8;
 
+/// Where pages are read.
+pub(super) enum Source<'a> {
+    /// Over HTTP, before the window has a copy.
+    Request(&'a Client, &'a RoomName),
+    /// Over the socket of the room's copy.
+    Socket(&'a Room),
+}
+
+impl Source<'_> {
+    async fn page(&self, query: PageQuery) -> Result<MessagePage, Error> {
+        match self {
+            Self::Request(client, room) => client.page(room, query).await,
+            Self::Socket(room) => room.page(query).await.map_err(|error| match error {
+                Error::Deleted | Error::Recreated => replaced(),
+                Error::Stopped => Error::disconnected("the room", "the outbox has left it"),
+                error => error,
+            }),
+        }
+    }
+}
+
 /// The pages of the messages that `query` selects.
 pub(super) struct Pages<'a> {
-    pub(super) client: &'a Client,
-    pub(super) room: &'a RoomName,
+    pub(super) source: Source<'a>,
     pub(super) query: PageQuery,
 }
 
 impl Pages<'_> {
     /// The content that begins with this page. It is empty only if no message is selected.
     pub(super) async fn open(&self, first: PageQuery) -> Result<Content, Error> {
-        let mut content = Content::new(self.query, self.client.page(self.room, first).await?);
+        let mut content = Content::new(self.query, self.source.page(first).await?);
         for direction in [Direction::Forward, Direction::Backward] {
             if content.len() == 0 {
                 self.extend(&mut content, direction).await?;
@@ -73,7 +93,7 @@ impl Pages<'_> {
     /// A page of this message alone; `None` if the user cannot read it.
     async fn page_at(&self, id: MessageId) -> Result<Option<MessagePage>, Error> {
         let query = PageQuery::new(Start::Id(id), Direction::Forward).with_limit(1);
-        match self.client.page(self.room, PageQuery { threads: self.query.threads, ..query }).await {
+        match self.source.page(PageQuery { threads: self.query.threads, ..query }).await {
             Ok(page) => Ok(Some(page)),
             Err(error) if error.code() == Some(ErrorCode::NotFound) => Ok(None),
             Err(error) => Err(error),
@@ -82,7 +102,7 @@ impl Pages<'_> {
 
     /// Returns the number of new messages.
     async fn add_page(&self, content: &mut Content, query: PageQuery) -> Result<usize, Error> {
-        let page = self.client.page(self.room, query).await?;
+        let page = self.source.page(query).await?;
         if page.life != content.life {
             return Err(replaced());
         }

@@ -1,4 +1,4 @@
-//! Windows of an outbox without a connection. The end-to-end tests compare live windows with a real node's pages.
+//! Windows of an outbox, mostly without a connection. The end-to-end tests compare live windows with a real node's pages.
 
 use roomkeeper_client::types::{Attributes, ItemKind, StreamStep};
 use roomkeeper_client::{CurrentMessage, Draft, Error, PageQuery, ViewStatus, Window, WindowSnapshot};
@@ -76,4 +76,26 @@ async fn window_opens_offline_with_edits_files_and_unsent_changes() {
     outbox.disconnect();
     let thread = outbox.window(&room(), PageQuery::newest().in_thread(photo));
     assert!(matches!(thread.mark_read().await, Err(Error::Disconnected { .. })));
+}
+
+/// Waits until the window is live with this many messages.
+async fn is_live_with(window: &Window, count: usize) {
+    let is_so = |it: &WindowSnapshot| matches!(it.status, ViewStatus::Live) && it.messages.len() == count;
+    let mut snapshots = window.snapshots();
+    let shown = timeout(PATIENCE, snapshots.wait_for(is_so)).await.map(|shown| shown.is_ok());
+    assert_eq!(shown, Ok(true), "{:?}", window.snapshots().borrow().status);
+}
+
+#[tokio::test]
+async fn window_reads_its_pages_over_the_socket_of_its_room() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    for words in ["a", "b", "c"] {
+        say(&cluster, "bob", words);
+    }
+    let outbox = online(&cluster, folder.path()).await;
+    let window = outbox.window(&room(), PageQuery::newest().with_limit(2));
+    is_live_with(&window, 2).await;
+    window.load_older().await.unwrap();
+    is_live_with(&window, 3).await;
+    assert_eq!(cluster.open_sockets(), 1);
 }

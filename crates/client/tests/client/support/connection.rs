@@ -257,6 +257,7 @@ impl Connection {
             Command::History(_) => {
                 Ok(Reply::History(HistoryOk { items: log.kept(), next: log.next(), more_held: false }))
             }
+            Command::Page(page) => Ok(Reply::Page(log.page(page, LIFE))),
             Command::Leave(_) => {
                 self.refusing &= self.subscriber.take().is_some();
                 log.exit(self.number).into_iter().for_each(|push| state.tell(push));

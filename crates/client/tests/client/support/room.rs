@@ -3,9 +3,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use roomkeeper_client::types::{ConsumerId, Epoch, MessageId, Offset, Timestamp, Via};
+use roomkeeper_client::types::{
+    ConsumerId, Direction, Epoch, LifeId, MessageId, Offset, Only, Start, Timestamp, Via,
+};
 use roomkeeper_protocol::{
-    CommitOk, Error, ErrorCode, HoldOk, Item, Member, NewMessage, PresencePush, Publish, PublishOk, Push,
+    CommitOk, CurrentMessage, Error, ErrorCode, HoldOk, Item, Member, NewMessage, Page, PageOk, PresencePush,
+    Publish, PublishOk, Push, Relations,
 };
 
 use super::{room, user};
@@ -74,6 +77,22 @@ impl FakeRoom {
     /// What history has.
     pub(super) fn kept(&self) -> Vec<Item> {
         self.items[self.trimmed..].to_vec()
+    }
+
+    /// A backward page, in which every item is a message without relations.
+    pub(super) fn page(&self, page: &Page, life: LifeId) -> PageOk {
+        let next = match (page.from, page.direction) {
+            (Start::Latest, Some(Direction::Backward)) => self.next(),
+            (Start::Offset(last), Some(Direction::Backward)) => last.next(),
+            other => panic!("the fake has no page {other:?}"),
+        };
+        let is_reply = |item: &Item| item.attributes.as_ref().is_some_and(|it| it.reference.is_some());
+        let mut older = self.kept();
+        older.retain(|item| item.offset < next && !(page.only == Some(Only::Roots) && is_reply(item)));
+        let items = older.split_off(older.len().saturating_sub(page.limit.unwrap() as usize));
+        let items = items.into_iter().map(|item| CurrentMessage { item, relations: Relations::default() });
+        let previous = older.last().map(|item| item.offset);
+        PageOk { items: items.collect(), previous, next, head: self.next(), life }
     }
 
     /// Trims everything, and forgets the ids.
