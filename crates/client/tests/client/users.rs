@@ -10,6 +10,7 @@ use roomkeeper_client::{Client, Entry, Outbox, Timeline, TimelineStatus, Timelin
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::edits::{on_disk, say, shows};
 use crate::outbox::{shown, texts};
 use crate::support::{FakeCluster, PATIENCE, config_without_timeouts, room, token_for};
 
@@ -92,6 +93,37 @@ async fn what_ann_wrote_offline_is_hidden_from_bob_and_sent_when_she_returns() {
         ann.drained().await.unwrap();
         assert_eq!(cluster.stored().last(), Some(&hers));
     }
+}
+
+#[tokio::test]
+async fn each_user_keeps_a_copy_of_the_same_room() {
+    let folder = tempfile::tempdir().unwrap();
+    let (cluster, nowhere) = (FakeCluster::start(1).await, unreachable().await);
+    used_by_ann(&cluster, folder.path()).await;
+    say(&cluster, "cy", "later");
+    let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
+    shows(&bob.timeline(&room()), "note later").await;
+    bob.close().await.unwrap();
+    let cached = async |user| {
+        let outbox = Login::new(Some(user)).open(&nowhere, folder.path()).await;
+        let lines = lines(&loaded(&outbox).await.view());
+        outbox.close().await.unwrap();
+        lines
+    };
+    assert_eq!(cached("ann").await, ["note"]);
+    assert_eq!(cached("bob").await, ["note", "later"]);
+
+    cluster.revoke();
+    let ann = Login::new(Some("ann")).open(&cluster, folder.path()).await;
+    ann.send(&room(), Data::json_string("refused")).unwrap().await.unwrap_err();
+    ann.close().await.unwrap();
+    assert_eq!(cached("ann").await, ["refused"]);
+    assert_eq!(cached("bob").await, ["note", "later"]);
+
+    let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
+    shown(&bob.timeline(&room()), |view| matches!(view.status, TimelineStatus::Failed(_))).await;
+    bob.close().await.unwrap();
+    assert!(!on_disk(&folder.path().join("history")).contains("note"));
 }
 
 #[tokio::test]

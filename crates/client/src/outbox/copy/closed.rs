@@ -73,8 +73,10 @@ impl ClosedRooms<'_> {
         if outbox.is_followed(room) {
             return Ok(());
         }
-        let name = room.clone();
-        let read_copy = move |folder: &Path| cache::read(folder, &name, &user, &first);
+        let read_copy = {
+            let (room, user, first) = (room.clone(), user.clone(), first.clone());
+            move |folder: &Path| cache::read(folder, &room, &user, &first)
+        };
         let read_again = read_copy.clone();
         let copy = cache::with_folder(outbox, move |folder| Ok(read_copy(folder))).await.flatten();
         let Some((about, items)) = copy else { return Ok(()) };
@@ -97,7 +99,7 @@ impl ClosedRooms<'_> {
                     if now.life == about.life && items.last().is_some_and(|it| it.offset == last) =>
                 {
                     let left = removals.map(|removals| without(items, removals)).unwrap_or_default();
-                    cache::write(folder, &now, left).map(|()| true)
+                    cache::write(folder, &now, left, &user, &first).map(|()| true)
                 }
                 Some(_) | None => Ok(false),
             };

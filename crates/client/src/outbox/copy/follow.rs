@@ -354,7 +354,7 @@ impl Follower {
         let room = self.room.clone();
         let generation = self.generation.load(Ordering::Acquire);
         let turn = self.outbox.cache_lock.clone().lock_owned().await;
-        let Some((user, _)) = self.outbox.identities(generation) else { return };
+        let Some((user, first)) = self.outbox.identities(generation) else { return };
         let copy = {
             let state = self.state.lock();
             state.life.clone().map(|life| {
@@ -383,7 +383,7 @@ impl Follower {
         };
         let work = move || {
             let _turn = turn;
-            cache::write(&folder, &about, items)
+            cache::write(&folder, &about, items, &user, &first)
         };
         match tokio::task::spawn_blocking(work).await {
             Ok(Ok(())) => {}
