@@ -5,6 +5,7 @@
 //! message is read again.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use roomkeeper_protocol::Data;
@@ -75,6 +76,14 @@ impl Content {
 
     pub(super) fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    /// The offsets that a log needs to tell the same messages, up to the newest one; `None` without messages.
+    pub(super) fn span(&self) -> Option<RangeInclusive<Offset>> {
+        let offset = |entry: &Entry| entry.message.item.offset;
+        let root = self.root.as_ref().map(offset);
+        let newest = self.entries.back().map(offset).or(root)?;
+        Some(root.or(self.previous).unwrap_or(Offset::FIRST)..=newest)
     }
 
     pub(super) fn is_streaming(&self) -> bool {

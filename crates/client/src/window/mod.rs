@@ -106,7 +106,9 @@ impl Outbox {
     /// Opens a window that begins with this page, and also shows the unsent messages, reactions, edits and redactions.
     ///
     /// Until the server has sent the page, the window is stale and shows the room's cached messages, or none if the page starts before
-    /// them. It needs `history` and `subscribe`. Like a [timeline](Outbox::timeline), it creates an open room that is missing.
+    /// them. The cache loads the window's messages in the background, and keeps those among the room's newest 1,000 items.
+    ///
+    /// It needs `history` and `subscribe`. Like a [timeline](Outbox::timeline), it creates an open room that is missing.
     #[must_use]
     pub fn window(&self, room: &RoomName, mut query: PageQuery) -> Window {
         if matches!(query.from, Start::Id(id) if self.attributes(id).is_some()) {

@@ -156,6 +156,9 @@ impl Pager {
         if self.copy.life().is_some_and(|life| life.id != content.life) {
             return Err(replaced());
         }
+        if let Some(offsets) = content.span() {
+            self.copy.cache(offsets);
+        }
         self.range.pages = Some(content);
         Ok(())
     }

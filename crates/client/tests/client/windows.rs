@@ -1,6 +1,6 @@
 //! Windows of an outbox, mostly without a connection. The end-to-end tests compare live windows with a real node's pages.
 
-use roomkeeper_client::types::{Attributes, ItemKind, StreamStep};
+use roomkeeper_client::types::{Attributes, ItemKind, Only, StreamStep};
 use roomkeeper_client::{CurrentMessage, Draft, Error, PageQuery, ViewStatus, Window, WindowSnapshot};
 use tokio::time::timeout;
 
@@ -98,4 +98,29 @@ async fn window_reads_its_pages_over_the_socket_of_its_room() {
     window.load_older().await.unwrap();
     is_live_with(&window, 3).await;
     assert_eq!(cluster.open_sockets(), 1);
+}
+
+#[tokio::test]
+async fn offline_window_has_the_messages_that_it_showed_among_the_newest_1_000_items() {
+    let mut roots = PageQuery::newest().with_limit(50);
+    roots.only = Some(Only::Roots);
+    // Messages, replies after them, and how many of the window's 100 messages the cache has room for.
+    for (messages, replies, cached) in [(300, 0, 100), (100, 100, 100), (100, 940, 60)] {
+        let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+        let ids: Vec<_> = (0..messages).map(|n| say(&cluster, "bob", &n.to_string())).collect();
+        for _ in 0..replies {
+            cluster.append("bob", Attributes::of_message(ids.last().copied(), false), text("reply"));
+        }
+        let outbox = online(&cluster, folder.path()).await;
+        let window = outbox.window(&room(), roots);
+        is_live_with(&window, 50).await;
+        window.load_older().await.unwrap();
+        is_live_with(&window, 100).await;
+        shown(&outbox.timeline(&room()), |view| view.entries.len() >= cached + replies).await;
+        outbox.close().await.unwrap();
+
+        let outbox = offline(folder.path()).await;
+        let expected: Vec<_> = (messages - cached..messages).map(|n| n.to_string()).collect();
+        lists(&outbox.window(&room(), roots.with_limit(100)), &expected.join(" ")).await;
+    }
 }

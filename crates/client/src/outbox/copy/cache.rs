@@ -15,13 +15,18 @@ use roomkeeper_types::{Access, MessageId, Offset, RoomName};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Retention;
+use super::{Log, Retention};
 use crate::LogItem;
 use crate::item::all;
 use crate::outbox::{Identity, KnownLife, Shared};
 
-/// Messages kept of each room, the newest ones.
+/// Items kept of each room, the newest ones.
 pub(super) const KEPT: usize = 1_000;
+
+/// The first offset that the file of this log has room for.
+pub(super) fn oldest_kept(log: &Log) -> Offset {
+    Offset(log.last().unwrap_or_default().get().saturating_sub(KEPT as u64)).next()
+}
 
 /// What is known of a room apart from its messages.
 #[derive(Debug, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::{StreamExt, TryFutureExt};
 use roomkeeper_net::Backoff;
 use roomkeeper_protocol::{CloseCode, Data, ErrorCode, From};
 use roomkeeper_types::{ConsumerId, ItemKind, LifeId, Offset};
@@ -182,7 +182,7 @@ impl Follower {
             error = self.take_events(room, subscription) => error,
             error = self.commit_reads(room) => error,
             Err(error) = self.follow_summary(room, &hello.user) => error,
-            Err(error) = self.backfill() => error,
+            Err(error) = self.backfill().and_then(|()| self.load_wanted()) => error,
             () = self.save_often() => Error::Stopped,
             () = self.tell_of_connection() => Error::Stopped,
         }

@@ -15,6 +15,7 @@ mod removals;
 mod state;
 mod succession;
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -63,6 +64,8 @@ struct Follower {
     was_read: Notify,
     /// Content was removed, so the copy on disk must not wait.
     was_redacted: Notify,
+    /// A window has set `wanted_from`.
+    was_wanted: Notify,
     rejoin: Notify,
     unused: watch::Sender<bool>,
 }
@@ -88,6 +91,7 @@ impl RoomCopy {
             connection: watch::Sender::default(),
             was_read: Notify::new(),
             was_redacted: Notify::new(),
+            was_wanted: Notify::new(),
             rejoin: Notify::new(),
             unused: watch::Sender::default(),
         });
@@ -166,6 +170,15 @@ impl RoomCopy {
     /// Loads the newest page of the items that are missing.
     pub(crate) async fn load_older(&self) -> Result<(), Error> {
         self.0.load_older(PAGE).await
+    }
+
+    /// Has the task load these items and all later ones, as far as the cache keeps them.
+    pub(crate) fn cache(&self, offsets: RangeInclusive<Offset>) {
+        let mut state = self.0.state.lock();
+        if self.has_cache() && *offsets.end() >= cache::oldest_kept(&state.log) {
+            state.wanted_from = Some(state.wanted_from.unwrap_or(Offset::MAX).min(*offsets.start()));
+            self.0.was_wanted.notify_one();
+        }
     }
 
     /// Moves the read position forward. The task commits it.

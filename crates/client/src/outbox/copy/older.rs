@@ -1,8 +1,9 @@
-//! Loads older items: on request, after a join whose newest items have few messages, and after an erasure.
+//! Loads older items: on request, for windows, after a join whose newest items have few messages, and after an erasure.
 
 use roomkeeper_protocol::From;
 use roomkeeper_types::Offset;
 
+use super::cache::oldest_kept;
 use super::{Follower, PAGE, TimelineStatus};
 use crate::{Error, LogItem, Room};
 
@@ -107,6 +108,42 @@ impl Follower {
         self.state.lock().is_backfilling = false;
         self.changes.send_replace(());
         Ok(())
+    }
+
+    /// Loads the items that windows show, so that they show them offline too. Returns only with an error.
+    ///
+    /// # Errors
+    /// Only those that require a new connection, which then tries again.
+    pub(super) async fn load_wanted(&self) -> Result<(), Error> {
+        loop {
+            let wanted = self.state.lock().wanted_from;
+            if let Some(from) = wanted {
+                match self.load_back_to(from).await {
+                    Ok(()) => {}
+                    Err(error) if error.is_retryable() => return Err(error),
+                    Err(error) => {
+                        tracing::debug!(room = %self.room, %error, "a window's messages are not cached")
+                    }
+                }
+                self.state.lock().wanted_from.take_if(|wanted| *wanted == from);
+            }
+            self.was_wanted.notified().await;
+        }
+    }
+
+    /// Loads the missing items from this offset on, as far as the cache keeps them.
+    async fn load_back_to(&self, from: Offset) -> Result<(), Error> {
+        let from = from.max(oldest_kept(&self.state.lock().log));
+        let mut tried = None;
+        loop {
+            let missing = self.state.lock().log.missing();
+            // The server may send nothing for a gap.
+            let Some((_, last)) = missing.filter(|(_, last)| *last >= from && missing != tried) else {
+                return Ok(());
+            };
+            self.load_older(u32::try_from(last.next().get() - from.get()).unwrap_or(READ_MAX)).await?;
+            tried = missing;
+        }
     }
 }
 

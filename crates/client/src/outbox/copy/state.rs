@@ -66,6 +66,8 @@ pub(super) struct State {
     pub(super) head: Offset,
     /// Older items may still be loaded for this join.
     pub(super) is_backfilling: bool,
+    /// The items from this offset on are shown by a window, and may have to be loaded for the cache.
+    pub(super) wanted_from: Option<Offset>,
     /// The gap is so large that the next join starts with the newest messages.
     pub(super) is_far_behind: bool,
     /// The messages are from a copy that names no reader, and the room was not joined since.

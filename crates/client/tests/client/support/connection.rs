@@ -9,8 +9,9 @@ use roomkeeper_client::types::{
     Access, ClusterId, ConsumerId, Epoch, Life, LifeId, NodeId, Offset, ShardId, Timestamp,
 };
 use roomkeeper_protocol::{
-    Codec, Command, Data, Error, ErrorCode, Frame, From, Heartbeat, Hello, HelloOk, HistoryOk, Isolation,
-    Item, Join, JoinOk, Limits, Member, PresenceOk, Push, Reply, Request, ServerFrame, SignalPush, WatchOk,
+    Codec, Command, Data, Error, ErrorCode, Frame, From, Heartbeat, Hello, HelloOk, History, HistoryOk,
+    Isolation, Item, Join, JoinOk, Limits, Member, PresenceOk, Push, Reply, Request, ServerFrame, SignalPush,
+    WatchOk,
 };
 use tokio::net::TcpStream;
 use tokio::sync::broadcast;
@@ -254,6 +255,10 @@ impl Connection {
                 None => Err(Error::new(ErrorCode::Invalid, "members only")),
             },
             Command::Presence(_) => Ok(Reply::Presence(PresenceOk { members: log.members(), next: None })),
+            Command::History(History { from: From::Range(first, last), .. }) => {
+                let items = log.kept().into_iter().filter(|item| (*first..=*last).contains(&item.offset));
+                Ok(Reply::History(HistoryOk { items: items.collect(), next: last.next(), more_held: false }))
+            }
             Command::History(_) => {
                 Ok(Reply::History(HistoryOk { items: log.kept(), next: log.next(), more_held: false }))
             }
