@@ -142,8 +142,8 @@ impl Window {
     /// Adds the page before the oldest message, if there is one. A window that shows cached messages adds more of those first.
     ///
     /// # Errors
-    /// As [`Room::page`](crate::Room::page). [`Error::Disconnected`]: the outbox is disconnected. [`Error::Stopped`]: the window has
-    /// failed.
+    /// As [`Room::page`](crate::Room::page). [`Error::Disconnected`]: the outbox is disconnected, or its connection has failed and
+    /// is not back within 2 s. [`Error::Stopped`]: the window has failed.
     pub async fn load_older(&self) -> Result<(), Error> {
         self.load(Direction::Backward).await
     }

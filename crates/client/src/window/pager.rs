@@ -8,7 +8,7 @@ use std::time::Duration;
 use roomkeeper_net::Backoff;
 use roomkeeper_types::Direction;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, interval_at, sleep, sleep_until};
+use tokio::time::{Instant, interval_at, sleep, sleep_until, timeout};
 
 use super::content::Content;
 use super::pages::{Pages, Source, replaced};
@@ -16,7 +16,7 @@ use super::range::Range;
 use super::{Load, ThreadMarks, WindowSnapshot};
 use crate::outbox::copy::RoomCopy;
 use crate::retry::{BACKOFF, at_least};
-use crate::{Error, PageQuery, TimelineStatus, ViewStatus};
+use crate::{Connection, ConnectionState, Error, PageQuery, TimelineStatus, ViewStatus};
 
 /// The redactions of this long share one reload.
 const RELOAD_PAUSE: Duration = Duration::from_millis(500);
@@ -26,6 +26,8 @@ const REREAD_SPREAD_MAX: Duration = Duration::from_secs(3);
 const STREAM_CHECK: Duration = Duration::from_secs(300);
 /// Offline, no summary announces that messages have expired, so a window looks this often.
 const EXPIRY_CHECK: Duration = Duration::from_secs(60);
+/// A read waits this long for a lost connection, so that it outlasts a reconnect.
+const RECONNECT_WAIT: Duration = Duration::from_secs(2);
 
 /// Shows the window until `loads` is closed, or the window fails.
 pub(super) fn start(
@@ -152,6 +154,7 @@ impl Pager {
         let content = tokio::select! {
             content = self.fetch(end) => content,
             error = showing => error,
+            () = outage(&self.copy) => Err(Error::disconnected("the cluster", "there is no connection")),
         }?;
         if self.copy.life().is_some_and(|life| life.id != content.life) {
             return Err(replaced());
@@ -175,6 +178,19 @@ impl Pager {
             pages.extend(&mut content, *direction).await?;
         }
         Ok(content)
+    }
+}
+
+/// Returns when the copy's connection has failed, and has not come back in time.
+async fn outage(copy: &RoomCopy) {
+    let mut states = copy.connection_states();
+    let is_lost = |connection: &Connection| matches!(connection.state, ConnectionState::Waiting(_));
+    let is_online = |connection: &Connection| matches!(connection.state, ConnectionState::Online);
+    // The sender is part of the copy.
+    while states.wait_for(is_lost).await.is_ok() {
+        if timeout(RECONNECT_WAIT, states.wait_for(is_online)).await.is_err() {
+            return;
+        }
     }
 }
 

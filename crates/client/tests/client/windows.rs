@@ -124,3 +124,18 @@ async fn offline_window_has_the_messages_that_it_showed_among_the_newest_1_000_i
         lists(&outbox.window(&room(), roots.with_limit(100)), &expected.join(" ")).await;
     }
 }
+
+#[tokio::test]
+async fn loading_past_the_cache_fails_before_the_deadline_without_a_network() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    for words in ["a", "b"] {
+        say(&cluster, "bob", words);
+    }
+    let outbox = online(&cluster, folder.path()).await;
+    let window = outbox.window(&room(), PageQuery::newest().with_limit(1));
+    is_live_with(&window, 1).await;
+    cluster.orphan();
+    window.snapshots().wait_for(|it| matches!(it.status, ViewStatus::Stale)).await.unwrap();
+    let result = window.load_older().await;
+    assert!(matches!(result, Err(Error::Disconnected { .. })), "{result:?}");
+}
