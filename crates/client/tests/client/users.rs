@@ -7,10 +7,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use roomkeeper_client::protocol::{Data, ErrorCode};
 use roomkeeper_client::{Client, Entry, Outbox, Timeline, TimelineStatus, TimelineView, TokenSource};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::edits::{on_disk, say, shows};
+use crate::edits::{on_disk, redact, say, shows};
 use crate::outbox::{shown, texts};
 use crate::support::{FakeCluster, PATIENCE, config_without_timeouts, room, token_for};
 
@@ -127,13 +127,35 @@ async fn each_user_keeps_a_copy_of_the_same_room() {
 }
 
 #[tokio::test]
+async fn redaction_reaches_the_closed_copy_of_the_second_user() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    used_by_ann(&cluster, folder.path()).await;
+    let target = say(&cluster, "cy", "secret");
+    let login = Login::new(Some("bob"));
+    let bob = login.open(&cluster, folder.path()).await;
+    shows(&bob.timeline(&room()), "note secret").await;
+    bob.close().await.unwrap();
+    assert!(on_disk(folder.path()).contains("secret"));
+
+    redact(&cluster, target);
+    let _bob = login.open(&cluster, folder.path()).await;
+    let cleaned = async {
+        while on_disk(folder.path()).contains("secret") {
+            sleep(PATIENCE / 1_000).await;
+        }
+    };
+    timeout(PATIENCE, cleaned).await.expect("a round of the closed rooms");
+    assert_eq!(on_disk(&folder.path().join("history")).matches("note").count(), 2);
+}
+
+#[tokio::test]
 async fn next_holder_of_an_erased_name_does_not_send_what_the_former_one_wrote() {
     let folder = tempfile::tempdir().unwrap();
     let former = Login::new(Some("ann")).open(&unreachable().await, folder.path()).await;
     former.send(&room(), Data::json_string("hers")).unwrap();
     former.close().await.unwrap();
     // Times have milliseconds.
-    tokio::time::sleep(std::time::Duration::from_millis(2)).await;
+    sleep(std::time::Duration::from_millis(2)).await;
     let cluster = FakeCluster::start(1).await;
     cluster.erase_names();
     let next = Login::new(Some("ann")).open(&cluster, folder.path()).await;
@@ -160,7 +182,7 @@ async fn next_holder_keeps_messages_that_look_older_than_the_erasure() {
     let ids = next.send(&room(), Data::json_string("mine")).unwrap().ids().to_vec();
     next.close().await.unwrap();
     // The cluster's time stands still, so the device's clock jumps ahead of it.
-    tokio::time::sleep(std::time::Duration::from_millis(2)).await;
+    sleep(std::time::Duration::from_millis(2)).await;
     let next = login.open(&cluster, folder.path()).await;
     next.drained().await.unwrap();
     assert_eq!(cluster.stored(), ids);
