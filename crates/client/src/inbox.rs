@@ -85,7 +85,7 @@ impl Client {
     /// # Errors
     /// `unauthorized`; [`Error::Deadline`].
     pub async fn inbox(&self) -> Result<watch::Receiver<Inbox>, Error> {
-        let socket = self.shared_socket();
+        let socket = self.shared_socket().await;
         let hello = socket.handle.connect().await?;
         let (shown, inbox) = watch::channel(Inbox::default());
         let (found, findings) = mpsc::channel(1);

@@ -1,7 +1,7 @@
 //! Rust client of Roomkeeper.
 //!
-//! A [`Client`] knows a list of seed URLs. A [`Room`] is one WebSocket to one room, wherever its owner is:
-//! the client follows redirects, comes back after a failover, publishes again what was not answered (with
+//! A [`Client`] knows a list of seed URLs. Its [`Room`]s share one WebSocket by default, wherever their owners are:
+//! the client comes back after a failover, publishes again what was not answered (with
 //! the same ids, in the same order) and resumes its [`Subscription`] at the next offset, so that a caller
 //! sees every message once and in order, or an error that says why not.
 //!

@@ -47,9 +47,9 @@ enum Kind {
 }
 
 impl TokenSource {
-    /// Asked before every socket, before every request over plain HTTP, and when three quarters of the
-    /// last token's time are over; while it fails, again every second. What it says of a failure is told to
-    /// those who wait for a connection.
+    /// Asked before every socket, inbox and request over plain HTTP, when a shared socket's token does not allow a
+    /// room's command, and when three quarters of the last token's time are over; while it fails, again every second.
+    /// What it says of a failure is told to those who wait for a connection.
     ///
     /// It has also failed if it panics, takes more than 15 s, or returns something that is no token, such as an error page. Blanks
     /// and line ends around a token are ignored. The client gives up when the server has refused its tokens for 10 s
@@ -156,6 +156,16 @@ pub(crate) fn subject(token: &str) -> Option<String> {
 /// Whether a token's `sub` is this name. It is the user's name, unless the token is an identity provider's.
 pub(crate) fn names(token: &str, user: &str) -> bool {
     claims(token).is_some_and(|claims| claims["sub"] == user)
+}
+
+/// Whether `new` is for the same user as `old`, and may allow other things. Any claim may matter with an identity provider.
+pub(crate) fn may_differ_in_scope(old: &str, new: &str) -> bool {
+    let lasting_claims = |token| {
+        let mut claims = claims(token)?;
+        claims.as_object_mut()?.retain(|name, _| !matches!(name.as_str(), "exp" | "iat" | "nbf" | "jti"));
+        Some(claims)
+    };
+    subject(old) == subject(new) && lasting_claims(old) != lasting_claims(new)
 }
 
 /// The unverified claims of a JWT.

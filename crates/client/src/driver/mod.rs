@@ -26,7 +26,7 @@ use crate::session::{Effect, Session, Settings};
 use crate::silence::{Looks, Silence};
 use crate::token::{Refusals, Renewal};
 use crate::{Client, Error, Route};
-use shared::{Message, Multiplexer, Slot};
+use shared::{Message, Multiplexer, Recheck, Slot};
 pub(crate) use shared::{Pool, SharedSocket};
 
 /// Calls taken, and frames read, before the other gets its turn.
@@ -77,6 +77,7 @@ pub(crate) fn spawn(client: Client, role: Role, connection: watch::Sender<Connec
         targets: Targets::new(client.seeds.to_vec(), &mut rand::rng()),
         shares_socket: config.route == Route::Shared,
         slot: None,
+        recheck: Recheck::default(),
         channels: Multiplexer::new(messages),
         room,
         ops,
@@ -105,6 +106,7 @@ struct Driver {
     shares_socket: bool,
     /// The room's place on a shared socket, from its first channel on.
     slot: Option<Arc<Slot>>,
+    recheck: Recheck,
     /// The rooms on this socket, if it is a shared one.
     channels: Multiplexer,
     session: Session<Waiter>,
@@ -156,6 +158,7 @@ impl Driver {
                 None => self.run_socket().await,
             };
             self.resend.leave_queue();
+            self.recheck.abandon();
             match outcome.unwrap_or_else(|error| Outcome::Reconnect(error, None)) {
                 Outcome::Reconnect(cause, hint) => {
                     let backoff = self.lost(cause.clone(), hint);

@@ -14,6 +14,7 @@ mod marks;
 mod outbox;
 mod reconnect;
 mod rest;
+mod scopes;
 mod sharing;
 mod streams;
 mod tokens;

@@ -46,13 +46,21 @@ pub(crate) struct Channel {
     unsent: Arc<Semaphore>,
     /// Allows the next request.
     permit: Option<OwnedSemaphorePermit>,
+    /// Requests whose answers the room has yet to take.
+    in_flight: usize,
 }
 
 impl Channel {
     /// Waits until the socket is connected, and the room's previous channel has left nothing behind.
     pub(crate) async fn open(slot: Arc<Slot>) -> Result<(Self, HelloOk), Error> {
         let (sender, deliveries) = mpsc::unbounded_channel();
-        let channel = Self { slot, deliveries, unsent: Arc::new(Semaphore::new(UNSENT_MAX)), permit: None };
+        let channel = Self {
+            slot,
+            deliveries,
+            unsent: Arc::new(Semaphore::new(UNSENT_MAX)),
+            permit: None,
+            in_flight: 0,
+        };
         let (opened, hello) = oneshot::channel();
         channel.tell(Message::Open(sender, opened));
         Ok((channel, hello.await.map_err(|_| Error::Stopped)??))
@@ -63,6 +71,7 @@ impl Channel {
         while let Some(permit) = self.permit.take() {
             let Some(request) = next() else { return self.permit = Some(permit) };
             self.tell(Message::Request(Box::new(request), permit));
+            self.in_flight += 1;
             self.permit = self.unsent.clone().try_acquire_owned().ok();
         }
     }
@@ -75,13 +84,25 @@ impl Channel {
                 self.permit = Some(permit);
                 None
             }
-            next = self.deliveries.recv() => Some(next.map_or(Delivery::Lost(Error::Stopped), |(it, _)| it)),
+            next = self.deliveries.recv() => Some(next.map_or(Delivery::Lost(Error::Stopped), |(it, _)| self.count(it))),
         }
     }
 
     /// The next delivery, if it has arrived already.
     pub(crate) fn next_ready(&mut self) -> Option<Delivery> {
-        self.deliveries.try_recv().ok().map(|(delivery, _)| delivery)
+        self.deliveries.try_recv().ok().map(|(delivery, _)| self.count(delivery))
+    }
+
+    /// Whether every request has its answer.
+    pub(crate) fn is_drained(&self) -> bool {
+        self.in_flight == 0
+    }
+
+    fn count(&mut self, delivery: Delivery) -> Delivery {
+        if matches!(delivery, Delivery::Frame(ServerFrame::Reply(..)) | Delivery::Refused(..)) {
+            self.in_flight -= 1;
+        }
+        delivery
     }
 
     fn tell(&self, message: Message) {

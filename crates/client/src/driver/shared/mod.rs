@@ -8,41 +8,72 @@
 
 mod channel;
 mod multiplexer;
+mod recheck;
 
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{RoomName, Token};
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 use super::{Role, spawn};
 use crate::handle::Handle;
-use crate::{Client, Connection, ConnectionState};
+use crate::{Client, Connection, ConnectionState, TokenSource};
 pub(crate) use channel::{Channel, Delivery, Message};
 pub(crate) use multiplexer::Multiplexer;
+use recheck::{LatestToken, judge};
+pub(crate) use recheck::{Recheck, Verdict};
 
 /// Rooms on one socket. A node allows 10,000 by default, and also counts those that an inbox has just begun to watch.
 const ROOMS_MAX: usize = 1_000;
 
-/// A client's shared sockets, oldest first.
+/// A client's shared sockets.
 #[derive(Debug, Default)]
-pub(crate) struct Pool(Vec<Weak<SharedSocket>>);
+pub(crate) struct Pool {
+    /// Those that take new rooms, oldest first.
+    sockets: Vec<Weak<SharedSocket>>,
+    latest_token: Arc<LatestToken>,
+}
 
 impl Pool {
     fn usable(&self) -> impl Iterator<Item = Arc<SharedSocket>> {
-        self.0.iter().filter_map(Weak::upgrade).filter(|socket| !socket.has_failed())
+        self.sockets.iter().filter_map(Weak::upgrade).filter(|socket| !socket.has_failed())
     }
 
     fn start(&mut self, client: &Client) -> Arc<SharedSocket> {
         let (messages, received) = mpsc::unbounded_channel();
         let (shown, connection) = watch::channel(Connection::default());
-        let handle = spawn(client.clone(), Role::Socket(received), shown);
-        let socket = Arc::new(SharedSocket { handle, connection, messages, rooms: Mutex::default() });
-        self.0.retain(|socket| socket.strong_count() > 0);
-        self.0.push(Arc::downgrade(&socket));
+        let (started, token) = (Instant::now(), Arc::default());
+        let handle = spawn(recording_tokens(client, Arc::clone(&token)), Role::Socket(received), shown);
+        let socket =
+            Arc::new(SharedSocket { handle, connection, messages, rooms: Mutex::default(), started, token });
+        self.sockets.retain(|socket| socket.strong_count() > 0);
+        self.sockets.push(Arc::downgrade(&socket));
         socket
     }
+
+    /// Gives no more rooms to a socket whose token is outdated, nor to the others, whose tokens may be as old. Their rooms stay.
+    fn retire(&mut self, outdated: &Arc<SharedSocket>) {
+        if self.sockets.iter().any(|socket| socket.as_ptr() == Arc::as_ptr(outdated)) {
+            self.sockets.clear();
+        }
+    }
+}
+
+/// A copy of the client that stores each fresh token in `last`.
+fn recording_tokens(client: &Client, last: Arc<Mutex<Option<Token>>>) -> Client {
+    let mut config = client.config().clone();
+    if let Some(source) = config.token.clone().filter(TokenSource::is_fresh) {
+        config.token = Some(source.checked(move |token| {
+            *last.lock() = Some(token.to_owned().into());
+            Ok(())
+        }));
+    }
+    let mut client = client.clone();
+    client.config = Arc::new(config);
+    client
 }
 
 /// The task of a multiplexed socket, which closes the socket once this is dropped.
@@ -53,6 +84,9 @@ pub(crate) struct SharedSocket {
     messages: mpsc::UnboundedSender<(RoomName, Message)>,
     /// The rooms that have a [`Slot`].
     rooms: Mutex<HashSet<RoomName>>,
+    started: Instant,
+    /// Its token, unless that is a fixed one.
+    token: Arc<Mutex<Option<Token>>>,
 }
 
 impl SharedSocket {
@@ -95,8 +129,15 @@ impl Client {
         Slot { socket, room }
     }
 
+    /// A socket for an inbox. An inbox cannot move to another socket, so the token is compared beforehand.
+    pub(crate) async fn shared_socket(&self) -> Arc<SharedSocket> {
+        let socket = self.oldest_socket();
+        let Some(verdict) = judge(self, &socket, Instant::now()) else { return socket };
+        if matches!(verdict.await, Verdict::Outdated) { self.oldest_socket() } else { socket }
+    }
+
     /// The oldest socket, or else a new one.
-    pub(crate) fn shared_socket(&self) -> Arc<SharedSocket> {
+    fn oldest_socket(&self) -> Arc<SharedSocket> {
         let mut pool = self.sockets.lock();
         let found = pool.usable().next();
         found.unwrap_or_else(|| pool.start(self))

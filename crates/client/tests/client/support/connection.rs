@@ -21,7 +21,7 @@ use tokio_tungstenite::tungstenite::Error as WsError;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Message};
 
-use super::{Order, REFUSED, State, room, take, user, user_of};
+use super::{Order, REFUSED, State, allows, room, take, user, user_of};
 
 const LIFE: LifeId = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
 
@@ -142,6 +142,11 @@ impl Connection {
     fn handle(&mut self, request: &Request) -> Option<Result<Reply, Error>> {
         let state = self.state.clone();
         let mut log = state.room.lock();
+        if let (Some(token), Some(room)) = (&self.hello.token, request.command.room())
+            && !allows(token.secret(), room)
+        {
+            return Some(Err(Error::new(ErrorCode::Forbidden, "the token does not allow this room")));
+        }
         let names_room = request.command.room().is_some();
         let answer = match &request.command {
             Command::Join(_) | Command::Publish(_) if self.is_multiplexed && !names_room => {

@@ -548,11 +548,25 @@ pub(crate) fn token_for(user: &str, serial: u32) -> String {
     format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(format!(r#"{{"sub":"{user}","jti":"{serial}"}}"#)))
 }
 
+/// Ann's token for these rooms only. `nonce` is a claim that allows nothing.
+pub(crate) fn token_for_rooms(rooms: &[String], nonce: usize) -> String {
+    let claims = serde_json::json!({ "sub": "ann", "scopes": rooms, "nonce": nonce });
+    format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(claims.to_string()))
+}
+
+/// Whether a token allows a room. Only those of [`token_for_rooms`] exclude any.
+fn allows(token: &str, room: &RoomName) -> bool {
+    let claims = claims(token).unwrap_or_default();
+    claims["scopes"].as_array().is_none_or(|rooms| rooms.iter().any(|name| name == room.as_str()))
+}
+
+fn claims(token: &str) -> Option<serde_json::Value> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
+}
+
 /// The user of a token of [`token_for`]. As with a provider, the name is not the token's `sub`.
 fn user_of(token: &str) -> Option<UserId> {
-    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-    let claims: serde_json::Value = serde_json::from_slice(&claims).ok()?;
-    format!("corp.{}", claims["sub"].as_str()?).parse().ok()
+    format!("corp.{}", claims(token)?["sub"].as_str()?).parse().ok()
 }
 
 fn user() -> UserId {
