@@ -134,11 +134,11 @@ test:
 	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) test quick-programs -- browser+rust-quick,failover,chaos-short,scenarios
 
 # What every commit has to pass: `make test`, and then the linters, the type checks and the other tests.
-# Clippy locks the build folder, so it follows `lint`: nextest has then started, and has released the lock.
+# Clippy takes both cores, so it begins when the Rust tests of real processes are over.
 verify: is-repository test
 	@tools/setup.sh browser
 	@TOOLS_CHECKED=yes SEED=$(SEED) $(PHASES) verify prepare programs+web -- \
-		rust,python+lint,clippy,doctests+sdk-client,sdk-console,sdk-examples,licences+sdk-others,sdk-model
+		rust,doctests,lint+sdk-client,sdk-console,sdk-examples,python+sdk-others,sdk-model,licences,clippy
 
 # What CI runs after `make verify`. The scenarios of `chaos-ci` have the production's timers, so they run alone.
 ci: is-repository
