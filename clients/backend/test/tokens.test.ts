@@ -1,4 +1,7 @@
 import { generateKeyPairSync } from "node:crypto";
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { jwtVerify } from "jose";
 import { expect, test } from "vitest";
 
@@ -32,4 +35,11 @@ test("unusable keys and claims are refused with their reason", () => {
   expect(() => key.sign("ann", { room: ["read"] })).toThrow(/^scopes:/);
   expect(() => key.sign("ann", { ["x".repeat(8000)]: [] })).toThrow("exceeds 8 KiB");
   expect(() => key.sign("ann", {}, { ttlSeconds: Number.NaN })).toThrow(/^ttlSeconds:/);
+});
+
+test("a secret in UTF-16 is refused, because it would sign with other bytes", () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), "roomkeeper-key-"));
+  const file = join(folder.path, "secret");
+  writeFileSync(file, `\ufeff${"a".repeat(32)}`, "utf16le");
+  expect(() => SigningKey.fromFile(file, { secret: true })).toThrow("expected text in UTF-8");
 });

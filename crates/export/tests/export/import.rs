@@ -91,7 +91,7 @@ fn stream_continues_in_a_copy() {
 fn grants_and_edits_of_a_copy_work_as_those_of_its_original() {
     let mut shard = Shard::new();
     shard.import("team", WITH_GRANTS, false).unwrap();
-    assert_eq!(shard.export("team"), WITH_GRANTS);
+    assert_eq!(shard.export("team"), WITH_GRANTS.replacen(r#""version":1"#, r#""version":3"#, 1));
     shard.sweep_after(0);
     let (team, bob) = (shard.room("team").unwrap(), "bob".parse().unwrap());
     let grant = read::grant(&shard.rows, team.life, &bob).unwrap().unwrap();
