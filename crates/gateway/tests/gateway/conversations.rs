@@ -325,7 +325,7 @@ async fn file_from_another_system_decides_the_members_of_the_room_that_it_replac
         Vec::from_iter(lines.filter_map(|line| Some(line.get("grant")?["user"].clone())))
     };
     let file_with = |member: &str| {
-        let grant = |user| json!({ "grant": { "user": user, "actions": ["history"], "since": 1 } });
+        let grant = |user| json!({ "grant": { "user": user, "actions": ["history", "delete"], "since": 1 } });
         let end = json!({ "end": { "records": 2 } });
         format!("{}\n{}\n{}\n{end}\n", json!({ "export": header }), grant("ann"), grant(member))
     };
@@ -333,7 +333,7 @@ async fn file_from_another_system_decides_the_members_of_the_room_that_it_replac
     let rehearsal = export(&first, "team").await;
     assert_eq!(import("?replace=true", &file_with("cy")).await, ["ann", "cy"]);
 
-    assert!(first.rest().delete("/v1/rooms/team?route=proxy").await.status.is_success());
+    assert!(rest(&first, "ann").delete("/v1/rooms/team?route=proxy").await.status.is_success());
     assert_eq!(import("", &rehearsal).await, ["ann"]);
 }
 
