@@ -30,8 +30,6 @@ interface Fields {
 
 interface Session {
   user: string;
-  /** Whether its last `hello` named the feature. */
-  hasFiles?: boolean;
   /** The next offset to push, while it is joined. */
   next: number | undefined;
   readonly send: (frame: object) => void;
@@ -209,14 +207,10 @@ export class FakeRoom {
     return item;
   }
 
-  #itemsFor({ hasFiles }: Session): Item[] {
-    return this.items.map((item) => (item.files && !hasFiles ? { ...item, files: [] } : item));
-  }
-
   #push(): void {
     for (const session of this.#sessions) {
       if (session.next === undefined || session.next > this.items.length) continue;
-      session.send({ messages: { room: "a", items: this.#itemsFor(session).slice(session.next - 1) } });
+      session.send({ messages: { room: "a", items: this.items.slice(session.next - 1) } });
       session.next = this.items.length + 1;
     }
   }
@@ -229,7 +223,6 @@ export class FakeRoom {
     const next = this.items.length + 1;
     if (command === "hello") {
       session.user = fields.user ?? session.user;
-      session.hasFiles = fields.features?.includes("files") ?? false;
       const limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000, max_file_bytes: this.files.bytesMax };
       return {
         node: 1,
@@ -260,7 +253,7 @@ export class FakeRoom {
     if (typeof from !== "object") return {};
     const [start, end] = "range" in from ? from.range : ["last" in from ? Math.max(this.first, next - from.last) : from.offset, next - 1];
     if (start < this.first) throw new Refusal("trimmed");
-    if (command === "history") return { items: this.#itemsFor(session).slice(start - 1, end), next: end + 1 };
+    if (command === "history") return { items: this.items.slice(start - 1, end), next: end + 1 };
     // A node sends a long backlog slowly, so a client that joins again receives none of it.
     session.next = next - start > 1_000 ? undefined : start;
     const { current, since, members, retainMs: retain_ms } = this;
@@ -290,7 +283,7 @@ export class FakeRoom {
   }
 
   #page(query: PageQuery, session: Session): Page {
-    const page = pageOf(this.#itemsFor(session), this.first, query, session.user);
+    const page = pageOf(this.items, this.first, query, session.user);
     if (!page) throw new Refusal("not_found");
     return page;
   }
