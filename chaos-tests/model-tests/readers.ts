@@ -89,7 +89,7 @@ export async function checkReader(
   assertSubset(found, expected, `a transport leaks: ${who} reads`);
   assertSame(end, refusal, `a transport's access is wrong: ${who} gets`);
   assertSame(found, expected, `a transport is incomplete: ${who} reads`);
-  const names = transport.hasFiles && !refusal ? namesIn(entries) : [];
+  const names = transport.isPlain || refusal ? [] : namesIn(entries);
   assertSame(namesIn(items), names, `a transport's files are wrong: ${who} reads`);
   const misplaced = items.find(({ offset }, index) => offset !== start!.from + index);
   assert(transport.isPlain || !misplaced, `a transport has a gap or a repeat: ${who} gets offset ${misplaced?.offset}`);

@@ -14,8 +14,6 @@ export interface Transport {
   isPlain?: true;
   /** Whether the settings choose its actions, which include `create`. */
   hasFixedActions?: true;
-  /** Whether it shows files. Plain publications of Centrifuge have none, and our own sockets here do not ask for them in `hello`. */
-  hasFiles?: true;
   read(source: Source, reader: Reader): void | Promise<void>;
 }
 
@@ -156,13 +154,13 @@ async function readFallback(source: Source, reader: Reader, isPolling: boolean):
 
 export const TRANSPORTS = {
   socket: { action: "subscribe", read: (source, reader) => readSocket("/v1/ws", source, reader) },
-  events: { action: "subscribe", hasFiles: true, read: readEvents },
-  centrifuge: { action: "subscribe", hasFiles: true, read: subscribeWithOwnToken },
-  history: { action: "history", hasFiles: true, read: readHistory },
+  events: { action: "subscribe", read: readEvents },
+  centrifuge: { action: "subscribe", read: subscribeWithOwnToken },
+  history: { action: "history", read: readHistory },
   fallback: { action: "subscribe", read: (source, reader) => readFallback(source, reader, false) },
   roomSocket: { action: "subscribe", read: (source, reader) => readSocket(`/v1/rooms/${source.room}/ws`, source, reader) },
-  ticket: { action: "subscribe", hasFiles: true, read: readWithTicket },
-  channelToken: { action: "subscribe", hasFixedActions: true, hasFiles: true, read: subscribeWithChannelToken },
+  ticket: { action: "subscribe", read: readWithTicket },
+  channelToken: { action: "subscribe", hasFixedActions: true, read: subscribeWithChannelToken },
   polling: { action: "subscribe", read: (source, reader) => readFallback(source, reader, true) },
   centrifugeHistory: { action: "history", isPlain: true, read: readCentrifugeHistory },
 } satisfies Record<string, Transport>;

@@ -109,6 +109,22 @@ impl Outbox {
     /// them. The cache loads the window's messages in the background, and keeps those among the room's newest 1,000 items.
     ///
     /// It needs `history` and `subscribe`. Like a [timeline](Outbox::timeline), it creates an open room that is missing.
+    ///
+    /// ```no_run
+    /// # use roomkeeper_client::{Outbox, PageQuery};
+    /// # async fn example(outbox: Outbox) -> Result<(), Box<dyn std::error::Error>> {
+    /// let window = outbox.window(&"lobby".parse()?, PageQuery::newest());
+    /// let mut snapshots = window.snapshots();
+    /// loop {
+    ///     let snapshot = snapshots.borrow_and_update().clone();
+    ///     for message in &snapshot.messages {
+    ///         let state = snapshot.unsent.get(&message.item.id).map(|unsent| &unsent.state);
+    ///         println!("{:?}, {} files, {state:?}", message.item.data, message.item.files().len());
+    ///     }
+    ///     snapshots.changed().await?;
+    /// }
+    /// # }
+    /// ```
     #[must_use]
     pub fn window(&self, room: &RoomName, mut query: PageQuery) -> Window {
         if matches!(query.from, Start::Id(id) if self.attributes(id).is_some()) {
