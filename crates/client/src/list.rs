@@ -51,7 +51,8 @@ pub struct ListedRoom {
 impl From<RoomSummary> for ListedRoom {
     fn from(summary: RoomSummary) -> Self {
         let RoomSummary { room, life, owner, messages, first, next, members, actions, unread, .. } = summary;
-        let (items, last) = (all(summary.items), summary.last.map(Into::into));
+        let items = all(summary.items);
+        let last = summary.last.map(Into::into);
         Self { room, life, owner, messages, first, next, members, items, actions, unread, last }
     }
 }

@@ -138,7 +138,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Fails one command, whoever has sent it.
+    /// Fails one command of a room's channel, or of the socket's own session.
     fn refuse(&mut self, id: CommandId, error: Error) {
         match self.channels.kind_of(id) {
             Some(_) => self.channels.answered(id, |id| Delivery::Refused(id, error)),

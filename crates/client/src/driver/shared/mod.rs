@@ -45,7 +45,8 @@ impl Pool {
     fn start(&mut self, client: &Client) -> Arc<SharedSocket> {
         let (messages, received) = mpsc::unbounded_channel();
         let (shown, connection) = watch::channel(Connection::default());
-        let (started, token) = (Instant::now(), Arc::default());
+        let started = Instant::now();
+        let token = Arc::default();
         let handle = spawn(recording_tokens(client, Arc::clone(&token)), Role::Socket(received), shown);
         let socket =
             Arc::new(SharedSocket { handle, connection, messages, rooms: Mutex::default(), started, token });

@@ -133,7 +133,9 @@ pub(super) fn judge(
         return Some(ready(Verdict::Final).boxed());
     }
     let source = client.config().token.clone()?;
-    let (pool, socket, now) = (client.sockets.clone(), socket.clone(), Instant::now());
+    let pool = client.sockets.clone();
+    let socket = socket.clone();
+    let now = Instant::now();
     let latest = Arc::clone(&pool.lock().latest_token);
     // A task, because the other rooms wait for its lock while this room awaits its replies.
     let fetching = tokio::spawn(async move { latest.get(&source, now).await });
