@@ -19,11 +19,11 @@ use roomkeeper_auth::Identity;
 use roomkeeper_host::errors;
 use roomkeeper_host::errors::LOG_TARGET;
 use roomkeeper_protocol::{Codec, Error, Frame, From, JoinOk, ServerFrame};
-use roomkeeper_relay::Protobuf;
+use roomkeeper_room::HoldId;
 use roomkeeper_types::{ConsumerId, Epoch, LifeId, NodeId, Offset, RoomName};
 use serde::{Deserialize, Serialize};
 
-use crate::fanout::{MemberId, SharedPush};
+use crate::fanout::{MemberId, Protobuf, SharedPush};
 
 const HEADER_BYTES: usize = size_of::<u32>();
 
@@ -44,6 +44,8 @@ pub enum Request {
     Join(JoinId, Box<JoinAsk>),
     Change(Change),
     Page(u64, PageAsk),
+    /// From then on, the feed also has the events of holds.
+    Holds(u64, HoldsAsk),
     /// Answered when all earlier resumptions and changes have taken effect.
     Ping,
 }
@@ -93,6 +95,36 @@ pub struct PageAsk {
     pub to: Offset,
 }
 
+/// Which open holds to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldsAsk {
+    pub feed: FeedId,
+    pub after: Option<HoldPlace>,
+}
+
+/// See [`OpenHolds`](crate::subscription::OpenHolds).
+#[derive(Debug, Serialize, Deserialize)]
+pub struct HoldsEnd {
+    pub last: Option<HoldPlace>,
+    pub next: Offset,
+}
+
+/// A [`HoldId`]: its entry's index, and its command's ordinal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldPlace(u64, u32);
+
+impl std::convert::From<HoldId> for HoldPlace {
+    fn from(HoldId { index, ordinal }: HoldId) -> Self {
+        Self(index, ordinal)
+    }
+}
+
+impl std::convert::From<HoldPlace> for HoldId {
+    fn from(HoldPlace(index, ordinal): HoldPlace) -> Self {
+        Self { index, ordinal }
+    }
+}
+
 /// From the owner to the mirror.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -103,6 +135,9 @@ pub enum Report {
         feed: FeedId,
         ok: Box<JoinOk>,
         is_member: bool,
+        /// Whether the owner takes [`Request::Holds`]. One of the previous release does not.
+        #[serde(default)]
+        has_holds: bool,
     },
     Refused {
         join: JoinId,
@@ -112,8 +147,11 @@ pub enum Report {
         feed: FeedId,
         owner: NodeId,
         epoch: Epoch,
+        #[serde(default)]
+        has_holds: bool,
     },
-    /// The feed's next items, or an event. No event precedes an item that was stored before it.
+    /// The feed's next items, or an event. No signal or presence precedes an item that was stored before it, and no
+    /// hold follows its confirmation.
     Push {
         feed: FeedId,
         #[serde(skip)]
@@ -135,6 +173,21 @@ pub enum Report {
         #[serde(skip)]
         push: Option<Arc<SharedPush>>,
         error: Option<Error>,
+    },
+    /// One of the holds that a request asks for.
+    OpenHold {
+        number: u64,
+        #[serde(skip)]
+        push: Option<Arc<SharedPush>>,
+    },
+    /// The last report for that request.
+    HoldsEnd {
+        number: u64,
+        end: Result<HoldsEnd, Error>,
+    },
+    /// The feed lacks events of holds.
+    MissedHolds {
+        feed: FeedId,
     },
     Pong,
 }
@@ -166,12 +219,14 @@ pub enum End {
 impl Report {
     fn push_mut(&mut self) -> Option<&mut Option<Arc<SharedPush>>> {
         match self {
-            Self::Push { push, .. } | Self::Page { push, .. } => Some(push),
+            Self::Push { push, .. } | Self::Page { push, .. } | Self::OpenHold { push, .. } => Some(push),
             Self::Joined { .. }
             | Self::Refused { .. }
             | Self::Resumed { .. }
             | Self::Full { .. }
             | Self::Ended { .. }
+            | Self::HoldsEnd { .. }
+            | Self::MissedHolds { .. }
             | Self::Pong => None,
         }
     }

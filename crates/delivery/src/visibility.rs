@@ -185,10 +185,6 @@ impl Anchors {
         self.0.get(&item.offset).copied()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Writes the anchors into the items, for a mirror.
     pub fn attach(&self, items: &mut [Item]) {
         for item in items {

@@ -10,8 +10,9 @@
 //!
 //! All of them forget unused keys by themselves. Their callers bound how many requests wait.
 //!
-//! A [`Bucket`] measures use against a [`Rate`].
+//! A [`Bucket`] measures use against a [`Rate`]. An [`Actor`] keeps a state machine that waits from holding up others, without a task for each.
 
+mod actor;
 mod bucket;
 mod interleave;
 mod keyed;
@@ -25,6 +26,7 @@ mod window;
 
 use std::time::Duration;
 
+pub use actor::{Actor, Machine, Mailbox, Sent, Spawn};
 pub use bucket::{Bucket, Buckets, CurrentRate, Rate};
 pub use interleave::interleave;
 pub use keyed::{KeyedPermit, KeyedSemaphore};

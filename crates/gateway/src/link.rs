@@ -161,7 +161,7 @@ impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for Client
 async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
     let (parts, body) = request.into_parts();
     let principal = vouched_for(&edge.rooms, &parts)?;
-    let chunks = edge.rooms.serve_channel(principal, edge.clients.clone(), received_frames(&edge, body));
+    let chunks = edge.rooms.serve_channel(principal, received_frames(&edge, body));
     let open = edge.metrics.open(ConnectionKind::Channel);
     let counted = chunks.inspect(move |_| {
         let _until_dropped = &open;

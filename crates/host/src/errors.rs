@@ -254,6 +254,14 @@ pub fn mixed_up() -> Error {
     Error::new(ErrorCode::Internal, "the room's owner mixed up two replies")
 }
 
+/// The previous release serves ranges, held messages and some summaries at the owner, and this one at the client's node.
+pub fn needs_upgraded_nodes() -> Error {
+    Error::new(
+        ErrorCode::Unavailable,
+        "your node and the room's owner run different releases; try again soon",
+    )
+}
+
 /// The shard has no owner, and did not get one in time.
 pub fn no_owner() -> Error {
     Error::new(ErrorCode::Unavailable, "the room has no owner at the moment; try again")

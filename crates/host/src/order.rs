@@ -162,7 +162,12 @@ impl<T> Order<T> {
     }
 
     /// An owner has answered, with this error or an ack.
-    pub fn complete(&mut self, ticket: Ticket, error: Option<&Error>, now: Instant) -> Completed<T> {
+    pub fn complete(
+        &mut self,
+        ticket: Ticket,
+        error: Option<&Error>,
+        now: impl Fn() -> Instant,
+    ) -> Completed<T> {
         let Some(pending) = self.pending.get_mut(&ticket.number).filter(|_| ticket.round == self.round)
         else {
             return Completed::Ignored;
@@ -183,7 +188,7 @@ impl<T> Order<T> {
         }
         let publish = self.pending.remove(&ticket.number).expect("it was just found").publish;
         match error.is_some_and(|error| error.code.is_unknown()) {
-            true => Completed::Fenced(publish, self.fence(now)),
+            true => Completed::Fenced(publish, self.fence(now())),
             false => Completed::Answered(publish),
         }
     }

@@ -10,7 +10,7 @@ use roomkeeper_fair::Mutex;
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{Command, Heartbeat, Hello, Push};
 use roomkeeper_relay::link::Lane;
-use roomkeeper_relay::{Channel, Listener, Peers, Protobuf};
+use roomkeeper_relay::{Channel, Listener, Peers};
 use roomkeeper_types::NodeId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -138,14 +138,15 @@ impl Probes {
 async fn send_heartbeats(channel: &Channel) {
     loop {
         sleep(RENEW_EVERY).await;
-        channel.call(Command::Heartbeat(Heartbeat::default()), Box::new(drop)).await;
+        channel.ready().await;
+        channel.tell(Command::Heartbeat(Heartbeat::default()));
     }
 }
 
 impl Listener for Probe {
     const LANE: Lane = Lane::Feeds;
 
-    async fn push(&self, _: Push, _: Protobuf) {}
+    fn push(&self, _: Push) {}
 
     fn answered(&self, sent: Instant) {
         if !self.lease.is_valid() {

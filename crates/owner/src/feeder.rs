@@ -13,14 +13,15 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use roomkeeper_delivery::fanout::{Membership, Ready, SharedPush};
 use roomkeeper_delivery::mirror_wire::{
-    self, Change, End, FeedId, JoinAsk, JoinId, PageAsk, Refusal, Report, Request, Resume,
+    self, Change, End, FeedId, HoldsAsk, HoldsEnd, JoinAsk, JoinId, PageAsk, Refusal, Report, Request, Resume,
 };
 use roomkeeper_delivery::subscription::{
-    PresenceRules, Recipient, Subscription, Subscriptions, Turn, page_for_mirror,
+    LogGap, OpenHolds, PresenceRules, Recipient, Subscription, Subscriptions, Turn, open_holds,
+    page_for_mirror,
 };
 use roomkeeper_host::{Owned, errors};
 use roomkeeper_identity::node_identity;
-use roomkeeper_protocol::{Error, ErrorCode, From, Isolation, JoinOk};
+use roomkeeper_protocol::{Error, ErrorCode, From, JoinOk};
 use roomkeeper_relay::link::frames::BATCH_BYTES;
 use roomkeeper_types::{Access, IdMap, LifeId, RoomName};
 use tokio::sync::mpsc;
@@ -120,6 +121,7 @@ enum Input {
     Request(Request),
     Joined(JoinId, Result<Box<Admitted>, Refusal>),
     Page(u64, Result<Arc<SharedPush>, Error>),
+    Holds(u64, Result<OpenHolds, Error>),
     /// The mirror is gone, or a task has failed.
     End,
 }
@@ -229,6 +231,8 @@ impl Feeder {
                 Some(Input::Request(Request::Join(join, ask))) => self.join(join, *ask),
                 Some(Input::Request(Request::Change(change))) => self.change(change).await,
                 Some(Input::Request(Request::Page(number, ask))) => self.page(number, ask),
+                Some(Input::Request(Request::Holds(number, ask))) => self.holds(number, ask),
+                Some(Input::Holds(number, read)) => self.report_holds(number, read),
                 Some(Input::Request(Request::Ping)) => self.reports.push_back(Report::Pong),
                 Some(Input::Joined(join, Ok(admitted))) => self.admit(join, *admitted),
                 Some(Input::Joined(join, Err(refusal))) => {
@@ -246,11 +250,16 @@ impl Feeder {
         let Some(subscription) = self.subscriptions.get_mut(feed.0) else { return };
         let turn = subscription.turn(&*self.rooms).await;
         self.subscriptions.requeue(feed.0, &turn);
+        self.report(feed, turn);
+    }
+
+    fn report(&mut self, feed: FeedId, turn: Result<Turn, LogGap>) {
         match turn {
             Ok(Turn::Push(push) | Turn::Page(push, _)) => {
                 self.reports.push_back(Report::Push { feed, push: Some(push) });
             }
             Ok(Turn::Wait | Turn::Suspended) => {}
+            Ok(Turn::MissedHolds) => self.reports.push_back(Report::MissedHolds { feed }),
             Ok(Turn::Deleted) => self.end(feed, End::Deleted),
             Ok(Turn::Rejoin | Turn::Dropped | Turn::Ended) => self.end(feed, End::Dropped),
             Err(gap) => {
@@ -275,12 +284,16 @@ impl Feeder {
         }
         let room = self.room(room);
         let owner = self.rooms.host.identity().node;
-        let position =
-            Position { life, from: From::Offset(next), consumer: None, isolation: Isolation::Committed };
+        let position = Position { life, from: From::Offset(next), consumer: None };
         let recipient = Recipient { id: feed.0, ready: self.ready.clone() };
         match Opened::new(room.clone(), &node_identity(owner), position, &recipient).await {
             Ok(opened) if opened.start.ok.retain_ms == retain_ms => {
-                self.reports.push_back(Report::Resumed { feed, owner, epoch: self.owned.epoch() });
+                self.reports.push_back(Report::Resumed {
+                    feed,
+                    owner,
+                    epoch: self.owned.epoch(),
+                    has_holds: true,
+                });
                 self.begin(feed, Feed::of(&opened), opened.serve_mirror(next));
                 self.count(feed, subscribers);
             }
@@ -321,13 +334,23 @@ impl Feeder {
             self.begin(FeedId(join.0), Feed::of(&opened), opened.serve_mirror(ok.next));
         }
         let id = self.lives[&ok.life];
+        // The reply tells the mirror of offsets ahead of its feed, which may be confirmations.
+        while let Some(turn) = self.subscriptions.get_mut(id.0).and_then(Subscription::next_forwarded_hold) {
+            self.report(id, Ok(turn));
+        }
         let feed = self.feeds.get_mut(&id).expect("each life has its feed");
         let is_member = membership.is_some();
         feed.joins += 1;
         feed.members.extend(membership.map(|membership| (join, membership)));
         let subscribers = feed.subscribers + 1;
         self.count(id, subscribers);
-        self.reports.push_back(Report::Joined { join, feed: id, ok: Box::new(ok), is_member });
+        self.reports.push_back(Report::Joined {
+            join,
+            feed: id,
+            ok: Box::new(ok),
+            is_member,
+            has_holds: true,
+        });
     }
 
     async fn change(&mut self, Change { feed: id, subscribers, joins, entered, left }: Change) {
@@ -365,6 +388,30 @@ impl Feeder {
             };
             Input::Page(number, page)
         });
+    }
+
+    /// The feed has the events of holds from now on, so none falls between the rows and the events.
+    fn holds(&mut self, number: u64, HoldsAsk { feed, after }: HoldsAsk) {
+        self.subscriptions.update(feed.0, Subscription::forward_holds);
+        let Some(Feed { room, life, .. }) = self.feeds.get(&feed) else {
+            // The subscription learns why the feed has ended.
+            return self.report_holds(number, Err(errors::no_owner()));
+        };
+        let life = *life;
+        let room = self.room(room.clone());
+        self.inputs.reads.spawn(async move {
+            let reading =
+                open_holds(&*room.rooms, &room.owned, (room.name.clone(), life), after.map(Into::into));
+            Input::Holds(number, reading.await)
+        });
+    }
+
+    fn report_holds(&mut self, number: u64, read: Result<OpenHolds, Error>) {
+        let end = read.map(|OpenHolds { pushes, last, next }| {
+            self.reports.extend(pushes.into_iter().map(|push| Report::OpenHold { number, push: Some(push) }));
+            HoldsEnd { last: last.map(Into::into), next }
+        });
+        self.reports.push_back(Report::HoldsEnd { number, end });
     }
 
     fn begin(&mut self, id: FeedId, feed: Feed, mut subscription: Subscription) {
@@ -410,7 +457,7 @@ impl Feed {
 async fn read_join(room: &LocalRoom, ask: JoinAsk, recipient: &Recipient) -> Result<Admitted, Error> {
     let JoinAsk { life, from, consumer, identity, member, .. } = ask;
     let life = room.life_to_join(&identity, life, from).await?;
-    let position = Position { life, from, consumer, isolation: Isolation::Committed };
+    let position = Position { life, from, consumer };
     let opened = Opened::new(room.clone(), &identity, position, recipient).await?;
     let enter = |(rules, member): (PresenceRules, _)| {
         rules.enter(&opened.subscriber, member, room.rooms.access.now())

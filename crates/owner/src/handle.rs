@@ -6,19 +6,17 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
-use roomkeeper_delivery::fanout::MemberId;
-use roomkeeper_delivery::subscription::{Recipient, Subscription};
 use roomkeeper_delivery::views::{ViewId, Viewer, WatchGuard};
 use roomkeeper_host::metrics::Limit;
+use roomkeeper_host::window::Proposal;
 use roomkeeper_host::{Deadline, Owned, errors};
 use roomkeeper_limits::{Pause, Payer};
-use roomkeeper_protocol::{Command, Effect, Error, From as Start, Isolation, Join, JoinOk, Publish, Reply};
+use roomkeeper_protocol::{Command, Effect, Error, Publish, Reply};
 use roomkeeper_room::Outcome;
 use roomkeeper_types::LifeId;
 use tokio::time::{Instant, timeout};
 
-use crate::local::{LocalRoom, Proposal};
-use crate::opened::Opened;
+use crate::local::LocalRoom;
 
 /// How long a search may hold up the commands behind it. After that it continues in its own task.
 const SEARCH_HOLD_UP_MAX: Duration = Duration::from_millis(5);
@@ -40,13 +38,6 @@ pub trait Respond: Send + 'static {
 
     /// The command goes on waiting in a queue of its own.
     fn detach(&mut self) {}
-}
-
-/// Whether no mirror can serve a join. A held message must arrive before its confirmation, and two streams keep no common order. The
-/// membership of a range's reader ends with the range.
-#[must_use]
-pub fn is_served_by_owner(join: &Join) -> bool {
-    join.isolation == Isolation::Uncommitted || matches!(join.from, Start::Range(..))
 }
 
 impl From<LocalRoom> for RoomHandle {
@@ -153,38 +144,13 @@ impl RoomHandle {
         })
     }
 
-    /// Subscribes straight to the room's feed, until this node loses the room.
-    ///
-    /// # Errors
-    /// As the command `join`.
-    pub async fn subscribe(
-        &self,
-        identity: &Identity,
-        member: MemberId,
-        join: &Join,
-        recipient: &Recipient,
-    ) -> Result<(JoinOk, Subscription), Error> {
-        Opened::of_join(&self.room, identity, join, recipient)
-            .await?
-            .serve_client(identity, member, join)
-            .await
-    }
-
-    /// Finds the room before a view of it is watched. An app's view creates it as a join does.
+    /// Finds the room before a view of it is watched, or creates it as a join does.
     ///
     /// # Errors
     /// As the command `watch`.
-    pub async fn prepare_view(
-        &self,
-        identity: &Identity,
-        view: &ViewId,
-        life: Option<LifeId>,
-    ) -> Result<(), Error> {
+    pub async fn prepare_view(&self, identity: &Identity, life: Option<LifeId>) -> Result<(), Error> {
         self.room.rooms.limiter.work.check_read(&Payer::of(identity), Instant::now())?;
-        match view.is_summary() {
-            true => self.room.info(life).await.map(drop),
-            false => self.room.open(identity, life).await.map(drop),
-        }
+        self.room.open(identity, life).await.map(drop)
     }
 
     /// Shows an app's view until the guard is dropped. `None`: the room has too many watches, and the viewer has got that error.

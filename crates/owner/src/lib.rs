@@ -40,12 +40,11 @@ mod tails;
 
 pub use app_runtime::AppRuntime;
 pub use call::{Attempt, Call, CallError};
-pub use channel::{SummaryLines, SummaryWatch};
 pub use checks::{Check, CheckAnswer, Checks};
 pub use file_place::{FilePlace, folder_prefix};
-pub use handle::{Respond, RoomHandle, is_served_by_owner};
+pub use handle::{Respond, RoomHandle};
 pub use local::{
-    Cursor, LocalRoom, Notifications, Proposal, Proven, RowsQuery, VisibleRoom, Wanted, check_app,
+    Cursor, LocalRoom, Notifications, Proven, RowsQuery, VisibleRoom, Wanted, check_app,
     check_proofs_enabled, current_view, publish_of, unexpected,
 };
 pub use relaying::FORMER_OWNER_GRACE;

@@ -253,6 +253,15 @@ impl Rooms {
         self.tasks.spawn(QueuedTask::new(CLIENT_TASK.scope((), task)))
     }
 
+    /// Like [`Rooms::spawn_for_client`], in this user's run queue. For a caller that may be no task of that user.
+    pub fn spawn_for_user(self: &Arc<Self>, user: UserId, task: impl Future<Output = ()> + Send + 'static) {
+        let rooms = self.clone();
+        self.spawn_for_client(async move {
+            rooms.limiter.queue_tasks(&user);
+            task.await;
+        });
+    }
+
     /// Reads rows where blocking is allowed.
     ///
     /// # Errors

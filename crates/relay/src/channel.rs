@@ -3,32 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::channel::mpsc;
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
 use roomkeeper_fair::QueuedTask;
 use roomkeeper_protocol::{Command, Hello};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 
-use crate::exchange::{Call, Done, Exchange, Listener, lost};
+use crate::exchange::{Done, Exchange, Listener};
 use crate::link::ChannelStream;
 use crate::outcome::{RelayError, Relayed};
 use crate::peers::Peers;
 
-/// Most commands that wait to be written.
-const CALLS_MAX: usize = 64;
 /// A node of the cluster accepts a channel at once or is not there.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A channel to another node. Ends when it is dropped, or the node is gone.
-pub struct Channel {
-    /// Unbounded by type; `permits` bounds the commands in it, but for those of [`Channel::tell`].
-    calls: mpsc::UnboundedSender<Call>,
-    permits: Arc<Semaphore>,
-    gone: CancellationToken,
-}
+pub struct Channel(Arc<Exchange>);
 
 impl Channel {
     /// Opens a channel to a node, marked as relayed for `behalf`. `hello` is the first command.
@@ -42,49 +32,52 @@ impl Channel {
         hello: Hello,
         listener: Arc<L>,
     ) -> Relayed<Self> {
-        let (calls, queue) = mpsc::unbounded();
-        let permits = Arc::new(Semaphore::new(CALLS_MAX));
-        let channel = Self { calls, permits, gone: CancellationToken::new() };
+        let opening = Box::pin(ChannelStream::open(&peers.links, owner, &behalf, L::LANE));
+        let opened = timeout(OPEN_TIMEOUT, opening).await;
+        let stream = opened.unwrap_or_else(|_| Err(RelayError::Unsent("it took too long".to_owned())))?;
+        let exchange = Arc::<Exchange>::default();
+        let channel = Self(exchange.clone());
         channel.tell(Command::Hello(hello));
-        let exchange = Exchange::new(listener, channel.gone.clone());
-        let opening = async {
-            let stream = ChannelStream::open(&peers.links, owner, &behalf, L::LANE).await?;
-            let carrying = async move { exchange.end(stream.run(&exchange, queue).await) };
-            peers.tasks.spawn(QueuedTask::new(carrying));
-            Ok(channel)
-        };
-        let opened = timeout(OPEN_TIMEOUT, Box::pin(opening)).await;
-        opened.unwrap_or_else(|_| Err(RelayError::Unsent("it took too long".to_owned())))
+        peers.tasks.spawn(QueuedTask::new(async move {
+            if let Err(error) = stream.run(&exchange, &*listener).await {
+                tracing::debug!(%error, "a channel to an owner ended");
+            }
+            exchange.end(&*listener);
+        }));
+        Ok(channel)
     }
 
-    /// Sends a command; `done` gets its reply, or `unavailable` when the channel ends before. Waits while too
-    /// many commands wait already. Dropped while it waits, the command is not sent.
-    pub async fn call(&self, command: Command, done: Done) {
-        // Never closed.
-        let permit = self.permits.clone().acquire_owned().await.ok();
-        self.send(Call { command, done, _permit: permit });
+    /// Whether few enough bytes wait to be written.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.0.has_room()
     }
 
-    /// Queues a command behind the earlier ones, and ignores its reply. There is no backpressure, so use it only for commands that an
-    /// upstream sends once, such as its last `leave`: the number of rooms then bounds the queue.
+    /// Waits for that. Cancel-safe.
+    pub async fn ready(&self) {
+        self.0.room().await;
+    }
+
+    /// Queues a command behind the earlier ones. `done` gets its reply, or `unavailable` if the channel ends first. To bound the queue,
+    /// wait until the channel is ready, except for commands that an upstream sends once, such as its last `leave`.
+    pub fn send(&self, command: Command, done: Done) {
+        self.0.send(command, done);
+    }
+
+    /// Like `send`, but ignores the reply.
     pub fn tell(&self, command: Command) {
-        self.send(Call { command, done: Box::new(drop), _permit: None });
-    }
-
-    fn send(&self, call: Call) {
-        if let Err(unsent) = self.calls.unbounded_send(call) {
-            (unsent.into_inner().done)(Err(lost()));
-        }
+        self.send(command, Box::new(drop));
     }
 
     /// Whether the channel is over.
     #[must_use]
     pub fn is_gone(&self) -> bool {
-        self.gone.is_cancelled()
+        self.0.has_ended()
     }
+}
 
-    /// Resolves when the channel is over.
-    pub async fn gone(&self) {
-        self.gone.cancelled().await;
+impl Drop for Channel {
+    fn drop(&mut self) {
+        self.0.close();
     }
 }

@@ -1,36 +1,37 @@
 //! The commands, replies and pushes of one channel.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::task::{Context, Poll};
 
-use bytes::Bytes;
-use futures::channel::mpsc;
+use bytes::{Bytes, BytesMut};
+use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use roomkeeper_protocol::{
     Codec, Command, CommandId, CommandKind, Error, ErrorCode, Frame, Push, Reply, Request, ServerFrame,
 };
-use tokio::sync::OwnedSemaphorePermit;
+use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_types::IdMap;
+use tokio::sync::Notify;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+
+use crate::link::frames;
 
 /// Frames of other nodes are trusted to be as long as our own replies get, and as their clients' commands may be: nodes may have
 /// different `limits.max_frame`.
 pub const FRAME_MAX: u32 = 16 << 20;
 
+/// A sender waits while this many bytes are unwritten.
+const UNWRITTEN_MAX: usize = Lane::Clients.window() as usize;
+
 /// Called once, with a command's reply.
 pub type Done = Box<dyn FnOnce(Result<Reply, Error>) + Send>;
-
-/// A push in the protocol's binary encoding.
-pub struct Protobuf(pub Bytes);
 
 /// Receives everything that comes over a channel, except replies.
 pub trait Listener: Send + Sync + 'static {
     /// Whose traffic the channel carries.
     const LANE: Lane;
 
-    /// A push, and the bytes that it arrived as. The channel is not read while it waits.
-    fn push(&self, push: Push, encoded: Protobuf) -> impl Future<Output = ()> + Send;
+    /// Must not block.
+    fn push(&self, push: Push);
 
     /// The other node has answered a command that was sent at this time.
     fn answered(&self, _sent: Instant) {}
@@ -60,29 +61,24 @@ impl Lane {
     }
 }
 
-/// A command that waits to be written.
-pub(crate) struct Call {
-    pub(crate) command: Command,
-    pub(crate) done: Done,
-    /// Released when the command is written.
-    pub(crate) _permit: Option<OwnedSemaphorePermit>,
+/// Numbers and encodes a channel's commands, and matches their replies.
+#[derive(Default)]
+pub(crate) struct Exchange {
+    state: Mutex<State>,
+    writer: AtomicWaker,
+    /// Notified when the senders no longer have to wait.
+    drained: Notify,
 }
 
-/// Unlike Tokio's queue, it reserves no block of entries while it is empty.
-pub(crate) type Queue = mpsc::UnboundedReceiver<Call>;
-
-/// The owner, or the connection to it, is gone.
-pub(crate) fn lost() -> Error {
-    Error::new(ErrorCode::Unavailable, "the room's owner is gone; try again")
-}
-
-/// Numbers a channel's commands and matches their replies.
-pub(crate) struct Exchange<L> {
-    listener: Arc<L>,
-    gone: CancellationToken,
-    last_id: AtomicU32,
-    /// Bounded by the sender: a client's units, or a mirror's rooms.
-    unanswered: Mutex<HashMap<CommandId, Sent>>,
+#[derive(Default)]
+struct State {
+    /// The frames of the next chunk.
+    unwritten: BytesMut,
+    last_id: CommandId,
+    /// Bounded by the sender's units.
+    unanswered: IdMap<CommandId, Sent>,
+    is_closed: bool,
+    has_ended: bool,
 }
 
 struct Sent {
@@ -91,66 +87,101 @@ struct Sent {
     at: Instant,
 }
 
-impl<L: Listener> Exchange<L> {
-    /// `gone` is cancelled when the channel ends.
-    pub(crate) fn new(listener: Arc<L>, gone: CancellationToken) -> Self {
-        Self { listener, gone, last_id: AtomicU32::new(0), unanswered: Mutex::default() }
+/// The owner, or the connection to it, is gone.
+fn lost() -> Error {
+    Error::new(ErrorCode::Unavailable, "the room's owner is gone; try again")
+}
+
+impl Exchange {
+    pub(crate) fn has_room(&self) -> bool {
+        self.state.lock().unwritten.len() < UNWRITTEN_MAX
     }
 
-    /// The frame of a command that is written now.
-    pub(crate) fn encode(&self, Call { command, done, .. }: Call) -> Bytes {
-        let id = self.last_id.load(Ordering::Relaxed).checked_add(1).unwrap_or(1);
-        self.last_id.store(id, Ordering::Relaxed);
-        let sent = Sent { kind: command.kind(), done, at: Instant::now() };
-        let forgotten = self.unanswered.lock().insert(id, sent);
+    pub(crate) async fn room(&self) {
+        loop {
+            let drained = self.drained.notified();
+            if self.has_room() {
+                return;
+            }
+            drained.await;
+        }
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.state.lock().has_ended
+    }
+
+    pub(crate) fn send(&self, command: Command, done: Done) {
+        let mut state = self.state.lock();
+        if state.has_ended {
+            drop(state);
+            return done(Err(lost()));
+        }
+        let id = state.last_id.checked_add(1).unwrap_or(1);
+        state.last_id = id;
+        let forgotten = state.unanswered.insert(id, Sent { kind: command.kind(), done, at: Instant::now() });
+        let overtaken = sabotage::is(Bug::ChannelOutOfOrder).then(|| state.unwritten.split());
+        frames::encode(Codec::Proto.encode_request(&Request { id, command }).bytes(), &mut state.unwritten);
+        state.unwritten.extend(overtaken.into_iter().flatten());
+        drop(state);
+        self.writer.wake();
         // Ids wrap after 2^32 commands. A command that still has this one was never answered.
         if let Some(forgotten) = forgotten {
             (forgotten.done)(Err(lost()));
         }
-        Codec::Proto.encode_request(&Request { id, command }).into_bytes()
     }
 
-    /// Handles a frame of the other node. Waits while the listener applies backpressure.
-    pub(crate) async fn receive(&self, frame: Bytes) {
-        if let Some(push) = self.decode(&frame) {
-            // Boxed, because an idle channel's task is as large as its largest future.
-            Box::pin(self.listener.push(*push, Protobuf(frame))).await;
+    /// No further command is sent.
+    pub(crate) fn close(&self) {
+        self.state.lock().is_closed = true;
+        self.writer.wake();
+    }
+
+    /// Ready when there is something to write, or with `false` when there never will be.
+    pub(crate) fn poll_unwritten(&self, context: &Context<'_>) -> Poll<bool> {
+        self.writer.register(context.waker());
+        let state = self.state.lock();
+        let has_frames = !state.unwritten.is_empty();
+        if has_frames || state.is_closed { Poll::Ready(has_frames) } else { Poll::Pending }
+    }
+
+    /// The frames of all commands since the last call.
+    pub(crate) fn take_chunk(&self) -> Bytes {
+        let chunk = std::mem::take(&mut self.state.lock().unwritten);
+        if chunk.len() >= UNWRITTEN_MAX {
+            self.drained.notify_waiters();
         }
+        chunk.freeze()
     }
 
-    /// Passes on a reply, or returns a push.
-    fn decode(&self, frame: &Bytes) -> Option<Box<Push>> {
-        let kind = |id| self.unanswered.lock().get(&id).map(|sent| sent.kind);
-        match Codec::Proto.decode_server(&Frame::Binary(frame.clone()), kind) {
-            Ok(Some(ServerFrame::Push(push))) => return Some(Box::new(push)),
-            Ok(Some(ServerFrame::Reply(id, result))) => self.reply(id, result),
-            Ok(None) => {}
+    /// Handles a frame of the other node.
+    pub(crate) fn receive(&self, frame: Bytes, listener: &impl Listener) {
+        let kind = |id| self.state.lock().unanswered.get(&id).map(|sent| sent.kind);
+        let (id, reply) = match Codec::Proto.decode_server(&Frame::Binary(frame), kind) {
+            Ok(Some(ServerFrame::Push(push))) => return listener.push(push),
+            Ok(Some(ServerFrame::Reply(id, reply))) => (id, reply),
+            Ok(None) => return,
             Err(error) => {
                 tracing::error!(%error, "an owner's frame is unreadable");
-                self.reply(error.id, Err(Error::new(ErrorCode::Internal, "the owner's reply is unreadable")));
+                (error.id, Err(Error::new(ErrorCode::Internal, "the owner's reply is unreadable")))
             }
-        }
-        None
-    }
-
-    fn reply(&self, id: CommandId, result: Result<Reply, Error>) {
-        let sent = self.unanswered.lock().remove(&id);
+        };
+        let sent = self.state.lock().unanswered.remove(&id);
         if let Some(Sent { done, at, .. }) = sent {
-            self.listener.answered(at);
-            done(result);
+            listener.answered(at);
+            done(reply);
         }
     }
 
     /// The outcomes of all unanswered commands are unknown.
-    pub(crate) fn end(&self, ended: Result<(), impl std::fmt::Display>) {
-        if let Err(error) = ended {
-            tracing::debug!(%error, "a channel to an owner ended");
+    pub(crate) fn end(&self, listener: &impl Listener) {
+        let ended = State { has_ended: true, ..State::default() };
+        let State { unanswered, .. } = std::mem::replace(&mut *self.state.lock(), ended);
+        self.drained.notify_waiters();
+        // First, so that whoever gets such an outcome knows that the owner is lost.
+        listener.end();
+        for sent in unanswered.into_values() {
+            (sent.done)(Err(lost()));
         }
-        self.gone.cancel();
-        let unanswered: Vec<_> = self.unanswered.lock().drain().map(|(_, sent)| sent.done).collect();
-        for done in unanswered {
-            done(Err(lost()));
-        }
-        self.listener.end();
     }
 }

@@ -22,7 +22,7 @@ pub use blocks::BLOCK_COPIES_PATH;
 pub use channel::Channel;
 pub use commands::{APP_FAILED, Failure};
 pub use connect::{Destination, Directory, PeerAddress, RELAY_HEADER, socket_url};
-pub use exchange::{Done, FRAME_MAX, Listener, Protobuf};
+pub use exchange::{Done, FRAME_MAX, Listener};
 pub use outcome::{Misdirected, OwnerElsewhere, RelayError, Relayed, ResponseBody};
 pub use peers::{
     CAUSE_HEADER, CLIENT_HEADER, CONNECTION_HEADER, Forwarded, Peers, TIMEOUT_HEADER, USER_HEADER,

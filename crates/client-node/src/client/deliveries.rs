@@ -91,9 +91,7 @@ impl Deliveries {
                 }
             };
             let delivery = match delivery {
-                Some(Delivery::Push(push)) if self.client.is_compact() => {
-                    compact::shorten(&self.client, push).map(Delivery::Push)
-                }
+                Some(Delivery::Push(push)) => self.adapt(push).map(Delivery::Push),
                 other => other,
             };
             if delivery.is_some() {
@@ -140,6 +138,14 @@ impl Deliveries {
         self.client.rooms.limiter().overdraw(&self.client.user(), bytes)
     }
 
+    /// The push as this client gets it, if at all.
+    fn adapt(&self, mut push: Arc<SharedPush>) -> Option<Arc<SharedPush>> {
+        if let Some(socket) = &self.client.room_socket {
+            push = socket.pass(push)?;
+        }
+        if self.client.is_compact() { compact::shorten(&self.client, push) } else { Some(push) }
+    }
+
     fn apply(&mut self, outgoing: Outgoing) -> Option<Delivery> {
         let client = &self.client;
         let may_receive = |room| !client.is_cut_off() && client.may_receive(room) && !client.has_lost(room);
@@ -154,9 +160,6 @@ impl Deliveries {
             Outgoing::Reply(id, result, claim) => return Some(Delivery::Reply(id, result, claim)),
             Outgoing::Close(code, reason) => return Some(Delivery::Close(code, reason)),
             Outgoing::Push(push) => return (!client.is_cut_off()).then_some(Delivery::Push(push)),
-            Outgoing::Relayed(room, push, _permit) => {
-                return may_receive(&room).then_some(Delivery::Push(push));
-            }
             Outgoing::View(view, ticket) => match client.watches.take(&view, ticket) {
                 Unwritten::Value(push) => return may_receive(&view.room).then_some(Delivery::Push(push)),
                 Unwritten::Nothing => {}
@@ -227,28 +230,23 @@ impl Deliveries {
                 self.unwritten = [self.unwritten[1].take(), charge];
                 Some(Delivery::Push(push))
             }
-            Ok(Turn::Wait | Turn::Suspended) => None,
+            Ok(Turn::Wait | Turn::Suspended | Turn::MissedHolds) => None,
             Ok(Turn::Ended) => self.end(id, |_, _, _| None),
             Ok(Turn::Deleted) => self.end(id, |client, room, life| {
                 client.note_deleted(&room, true);
                 Some(Push::Deleted { room, life })
             }),
             // The client joins again and learns what is wrong, so it misses no message unknowingly.
-            Ok(Turn::Rejoin) => {
-                self.end(id, |client, room, _| Some(send_away(client, OwnerHint::unknown(room))))
-            }
+            Ok(Turn::Rejoin) => self.end(id, |_, room, _| Some(Push::Moved(OwnerHint::unknown(room)))),
             Ok(Turn::Dropped) => self.end(id, |client, room, life| {
                 // `moved` ends these too.
                 client.watches.end_lines(&room);
                 client.unserved.notify_one();
                 let route = client.rooms.host().route(life.shard);
-                Some(send_away(client, client.rooms.owner_hint(&room, &route)))
+                Some(Push::Moved(client.rooms.owner_hint(&room, &route)))
             }),
-            Err(gap) => self.end(id, |client, room, _| {
+            Err(gap) => self.end(id, |_, room, _| {
                 tracing::warn!(%room, %gap, "a subscription cannot go on");
-                if client.is_bound {
-                    client.close_with(CloseCode::Moved, "join again");
-                }
                 Some(Push::Moved(OwnerHint::unknown(room)))
             }),
         }
@@ -266,13 +264,4 @@ impl Deliveries {
         self.unsubscribe(&room);
         last_push(&self.client, room, life).map(|push| Delivery::Push(SharedPush::new(push)))
     }
-}
-
-/// Tells a client to join again.
-fn send_away(client: &Client, hint: OwnerHint) -> Push {
-    if client.is_bound {
-        // Not at once: the reply to the user's own `revoke` may still be on its way.
-        client.end(CloseCode::Moved, "join again");
-    }
-    Push::Moved(hint)
 }

@@ -3,16 +3,13 @@
 use std::sync::Arc;
 
 use roomkeeper_delivery::fanout::SharedPush;
-use roomkeeper_delivery::views::{CurrentReader, FirstValue, ViewId, Viewer, WatchGuard};
+use roomkeeper_delivery::views::{CurrentReader, FirstValue, ViewId, Viewer};
 use roomkeeper_delivery::visibility::Reader;
-use roomkeeper_host::Owned;
 use roomkeeper_limits::Payer;
-use roomkeeper_owner::{SummaryLines, SummaryWatch};
 use roomkeeper_protocol::{Push, decode_summary_args_json};
 use roomkeeper_types::{LifeId, RoomName, ShardId};
 
 use super::{Client, NewValue, Outgoing};
-use crate::node::ClientNode;
 use crate::summaries::{LineGuard, NewLine};
 
 /// How a line gets its first value.
@@ -26,20 +23,25 @@ pub(crate) struct LineStart {
 }
 
 impl Client {
-    /// Shows a summary to the client from now on. `None`: its arguments are bad, and `first` got the error. No value is written after
-    /// the end of `owned`.
+    /// Shows a summary to the client from now on. `None`: its arguments are bad, and `first` got the error.
     pub(crate) fn watch_summary(
         self: &Arc<Self>,
         view: &Arc<ViewId>,
         LineStart { shard, life, is_lazy }: LineStart,
         first: FirstValue,
-        owned: Option<Owned>,
     ) -> Option<LineGuard> {
+        let args = match decode_summary_args_json(view.args.as_ref()) {
+            Ok(args) => args,
+            Err(error) => {
+                first(Err(error));
+                return None;
+            }
+        };
         let client = Arc::downgrade(self);
         let shown = view.clone();
         let show = move |event: Arc<SharedPush>| {
             if let Some(client) = client.upgrade() {
-                client.show(&shown, NewValue { event, owned: owned.clone() });
+                client.show(&shown, NewValue { event, owned: None });
             }
         };
         let client = Arc::downgrade(self);
@@ -49,15 +51,18 @@ impl Client {
                 client.end_lines(&room, shard);
             }
         };
-        let watch = SummaryWatch {
-            shard,
-            view: view.clone(),
-            life,
-            who: self.who.clone(),
-            first,
-            show: Arc::new(show),
+        let payer = Payer::of(self.who.lock().identity());
+        let who = self.who.clone();
+        let room = view.room.clone();
+        let reader: CurrentReader = match args.user.clone() {
+            // It shows nothing while the watcher's token lacks `manage`.
+            Some(user) => Box::new(move || Reader::of_user(who.lock().identity(), &room, &user)),
+            None => self.current_reader(room),
         };
-        self.node.begin_line(watch, is_lazy, Arc::new(orphaned))
+        let viewer = Viewer { reader, first, show: Arc::new(show) };
+        let orphaned = Arc::new(orphaned);
+        let line = NewLine { view: view.clone(), args, life, payer, is_lazy, viewer, orphaned };
+        Some(self.node.summaries.watch(shard, line, self.rooms.config().hold))
     }
 
     /// Ends the client's lines in a room without an owner, and its subscription, because `moved` says both.
@@ -67,40 +72,5 @@ impl Client {
             self.push(Push::Moved(self.rooms.owner_hint(room, &self.rooms.host().route(shard))));
             self.unserved.notify_one();
         }
-    }
-}
-
-impl ClientNode {
-    fn begin_line(
-        &self,
-        watch: SummaryWatch,
-        is_lazy: bool,
-        orphaned: Arc<dyn Fn() + Send + Sync>,
-    ) -> Option<LineGuard> {
-        let SummaryWatch { shard, view, life, who, first, show } = watch;
-        let args = match decode_summary_args_json(view.args.as_ref()) {
-            Ok(args) => args,
-            Err(error) => {
-                first(Err(error));
-                return None;
-            }
-        };
-        let payer = Payer::of(who.lock().identity());
-        let room = view.room.clone();
-        let reader: CurrentReader = match args.user.clone() {
-            // It shows nothing while the watcher's token lacks `manage`.
-            Some(user) => Box::new(move || Reader::of_user(who.lock().identity(), &room, &user)),
-            None => Box::new(move || Reader::new(who.lock().identity(), &room)),
-        };
-        let viewer = Viewer { reader, first, show };
-        let line = NewLine { view, args, life, payer, is_lazy, viewer, orphaned };
-        Some(self.summaries.watch(shard, line, self.rooms.config().hold))
-    }
-}
-
-impl SummaryLines for ClientNode {
-    fn watch(&self, watch: SummaryWatch) -> Option<WatchGuard> {
-        // The channel ends the watch as soon as this node loses the room.
-        Some(Box::new(self.begin_line(watch, false, Arc::new(|| {}))?))
     }
 }

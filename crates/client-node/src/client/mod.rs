@@ -6,6 +6,7 @@
 //! - `lines`: the summaries that it watches.
 //! - `deliveries`: all that it receives, in order.
 //! - `pairing`: an ack and the sender's copy share a write.
+//! - `room_socket`: the connection that serves one room.
 //! - `compact`: leaves out of its pushes what it already knows.
 
 mod compact;
@@ -14,6 +15,7 @@ mod lines;
 mod outstanding;
 mod pairing;
 mod responder;
+mod room_socket;
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -32,13 +34,13 @@ use roomkeeper_delivery::views::{CurrentReader, ViewId};
 use roomkeeper_delivery::visibility::Reader;
 use roomkeeper_delivery::watches::{Ticket, Watches};
 use roomkeeper_fair::Mutex;
-use roomkeeper_host::errors;
 use roomkeeper_host::metrics::{Asked, Limit};
+use roomkeeper_host::{Route, errors};
 use roomkeeper_identity::{HelloError, Principal};
 use roomkeeper_limits::units::{UNIT_BYTES, UNITS_MAX};
 use roomkeeper_limits::{Charge, Exceeded, Meter, Peer, reply_size};
 use roomkeeper_net::Party;
-use roomkeeper_owner::{RoomHandle, Rooms};
+use roomkeeper_owner::Rooms;
 use roomkeeper_protocol::{
     CloseCode, Command, CommandId, Commit, Error, ErrorCode, Heartbeat, Hello, JoinOk, Limits, Push, Reply,
     ReplySize, Seen,
@@ -50,6 +52,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::limits::{BacklogPlace, PageUnits, PublishAllowance};
 use crate::node::ClientNode;
+use room_socket::RoomSocket;
 
 pub use deliveries::{Deliveries, Delivery};
 pub(crate) use lines::LineStart;
@@ -69,8 +72,6 @@ pub(crate) enum Outgoing {
     Reply(CommandId, Box<Result<Reply, Error>>, Claim),
     /// A push of this node's own.
     Push(Arc<SharedPush>),
-    /// A push of another node to this client alone, and its room. The permit bounds how many wait.
-    Relayed(RoomName, Arc<SharedPush>, OwnedSemaphorePermit),
     /// A view that the client watches has a new value, which is in [`Watches`].
     View(Arc<ViewId>, Ticket),
     /// Serves a subscription, in place of an earlier one to the same room.
@@ -179,11 +180,11 @@ pub enum Scope {
     /// Any rooms.
     Multiplexed,
     /// One room. The connection ends when that room moves.
-    Bound {
+    Room {
         /// The room.
         room: RoomName,
-        /// Set if this node owns it.
-        here: Option<RoomHandle>,
+        /// Its owner at the time of the handshake.
+        route: Route,
     },
 }
 
@@ -218,8 +219,8 @@ pub struct Client {
     pub(crate) rooms: Arc<Rooms>,
     /// Names the connection to a client that wants to resume it. The protocol calls it `session`.
     pub(crate) id: u128,
-    /// See [`Scope::Bound`].
-    pub(crate) is_bound: bool,
+    /// See [`Scope::Room`].
+    pub(crate) room_socket: Option<Box<RoomSocket>>,
     /// Cancelled when this node ends the connection, which then takes no more commands and calls [`Client::close`].
     pub(crate) stop: CancellationToken,
     /// The limits of the moment when it connected: the client is told them only once, so a reload must not change them.
@@ -234,8 +235,8 @@ pub struct Client {
     pub(crate) ready: Arc<Ready>,
     pub(crate) watches: Watches,
     who: Arc<Mutex<Principal>>,
-    /// The earlier connection that the client resumes, by the name that its `hello` calls `session`.
-    resumed: OnceLock<String>,
+    /// Whether a `hello` has named an earlier connection.
+    is_resumed: AtomicBool,
     /// Rooms that were deleted while the client was joined, until it joins or leaves them. Replies to heartbeats name them.
     deleted: Mutex<HashSet<RoomName>>,
     /// Notified by each successful `hello`.
@@ -244,7 +245,7 @@ pub struct Client {
     unserved: Notify,
     /// Why the connection ends, unless the node stops.
     end_reason: OnceLock<EndReason>,
-    /// Unbounded by type. `units` bounds replies, permits bound relayed pushes, and each room or reply adds only a few other entries.
+    /// Unbounded by type. `units` bounds replies, and each room or reply adds only a few other entries.
     out: UnboundedSender<Outgoing>,
     units: Arc<Semaphore>,
     publishes: PublishAllowance,
@@ -276,7 +277,10 @@ impl Client {
             publishes: node.publishes.for_socket(),
             node,
             rooms,
-            is_bound: matches!(scope, Scope::Bound { .. }),
+            room_socket: match scope {
+                Scope::Room { room, .. } => Some(Box::new(RoomSocket::new(room.clone()))),
+                Scope::Multiplexed => None,
+            },
             ready: Arc::default(),
             watches: Watches::default(),
             who: Arc::new(Mutex::new(principal)),
@@ -284,7 +288,7 @@ impl Client {
             renewed: Notify::new(),
             unserved: Notify::new(),
             end_reason: OnceLock::new(),
-            resumed: OnceLock::new(),
+            is_resumed: AtomicBool::new(false),
             out,
             units: Arc::new(Semaphore::new(UNITS_MAX as usize)),
             reads: ReadShare::default(),
@@ -311,6 +315,19 @@ impl Client {
     #[must_use]
     pub fn is_in_background(&self) -> bool {
         self.is_in_background.load(Ordering::Relaxed)
+    }
+
+    /// The room of a room socket.
+    pub(crate) fn only_room(&self) -> Option<&RoomName> {
+        self.room_socket.as_ref().map(|socket| &socket.room)
+    }
+
+    /// Ends a room socket whose new token does not allow its subscription or views. Returns whether it is one.
+    pub(crate) fn end_if_room_socket(&self) -> bool {
+        if self.room_socket.is_some() {
+            self.end(CloseCode::Forbidden, "the new token does not allow this subscription");
+        }
+        self.room_socket.is_some()
     }
 
     /// Whether the client has named the feature `compact`.
@@ -408,10 +425,7 @@ impl Client {
             self.send(Outgoing::Recheck);
             rights_changed();
         }
-        if let Some(earlier) = &hello.session {
-            // The first one counts.
-            self.resumed.get_or_init(|| earlier.clone());
-        }
+        self.is_resumed.fetch_or(hello.session.is_some(), Ordering::Relaxed);
         self.is_in_background.store(hello.background, Ordering::Relaxed);
         self.is_compact.fetch_or(hello.features.compact, Ordering::Relaxed);
         self.renewed.notify_one();
@@ -449,22 +463,13 @@ impl Client {
 
     /// Whether the client resumes an earlier connection.
     pub(crate) fn resumed(&self) -> bool {
-        self.resumed.get().is_some()
-    }
-
-    /// The earlier connection that the client resumes.
-    pub(crate) fn resumed_connection(&self) -> Option<String> {
-        self.resumed.get().cloned()
-    }
-
-    /// The user's device, if it has a name.
-    pub(crate) fn device(&self) -> Option<String> {
-        self.who.lock().device().map(str::to_owned)
+        self.is_resumed.load(Ordering::Relaxed)
     }
 
     /// The client's name in presence.
     pub(crate) fn member(&self) -> MemberId {
-        MemberId { user: self.user(), device: self.device() }
+        let who = self.who.lock();
+        MemberId { user: who.identity().user().clone(), device: who.device().map(str::to_owned) }
     }
 
     /// The identity under which commands run.
@@ -484,15 +489,16 @@ impl Client {
         self.who.lock().changes()
     }
 
-    /// Whether the client may send this command now. `bound` is the room of a bound client. Does not tell whether the room exists. The
-    /// command is carried out under the client's present name: a later `hello` cannot change the name of a client that has sent a command.
+    /// Whether the client may send this command now. Does not tell whether the room exists. The command is carried out under the client's
+    /// present name: a later `hello` cannot change the name of a client that has sent a command.
     ///
     /// # Errors
     /// `unauthorized`, `forbidden`.
-    pub(crate) fn check(&self, command: &Command, bound: Option<&RoomName>) -> Result<(), Error> {
+    pub(crate) fn check(&self, command: &Command) -> Result<(), Error> {
         if matches!(command, Command::Hello(_)) {
             return Ok(());
         }
+        let bound = self.only_room();
         let mut who = self.who.lock();
         let identity = who.current_in(command.room().or(bound), self.rooms.access())?;
         roomkeeper_identity::check(&identity, command, bound)?;
@@ -579,11 +585,15 @@ impl Client {
         self.end_reason.get().is_some()
     }
 
+    /// Resolves when every admitted command has its reply written. Each holds units until then.
+    pub(crate) async fn all_answered(&self) {
+        drop(self.units.acquire_many(UNITS_MAX).await);
+    }
+
     /// Ends the deliveries when every reply is written, or else at `deadline`, for the reason that was given to [`Client::end`]. The
     /// caller must not admit commands any more, because a planned close promises that the unanswered ones have not run.
     pub(crate) async fn close(&self, deadline: Instant) {
-        // Each admitted command holds units until its reply is written.
-        let has_answered_all = timeout_at(deadline, self.units.acquire_many(UNITS_MAX)).await.is_ok();
+        let has_answered_all = timeout_at(deadline, self.all_answered()).await.is_ok();
         let EndReason { code, text, is_planned } = *self.end_reason.get().unwrap_or(&EndReason::STOPPING);
         if is_planned && has_answered_all {
             self.close_with(code, format!("{text} {}", CloseCode::ALL_ANSWERED));
@@ -657,7 +667,7 @@ impl Client {
         let named = heartbeat.rooms.iter().filter_map(|(room, _)| room.as_ref());
         // Such a heartbeat comes out of turn, so it says nothing about the other rooms.
         let is_only_presence = matches!(heartbeat.rooms[..], [(_, Seen { here: false, upto: None, .. })]);
-        if self.is_compact() && !self.is_bound && !is_only_presence {
+        if self.is_compact() && !is_only_presence {
             // The heartbeat's units bound these entries.
             self.send(Outgoing::RepeatBeats(named.clone().cloned().collect()));
         }

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll};
 
+use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use roomkeeper_host::{Deadline, Tenure};
 use roomkeeper_protocol::Command;
-use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
@@ -24,7 +25,7 @@ pub(crate) struct Outstanding {
     added: AtomicU64,
     /// By the order in which they were sent.
     returned: Mutex<BTreeMap<u64, Returned>>,
-    changed: Notify,
+    pipeline: AtomicWaker,
 }
 
 /// A command, and the ownership that it was sent to.
@@ -69,11 +70,10 @@ impl Outstanding {
         !self.returned.lock().is_empty()
     }
 
-    /// Resolves when a command has returned. For one caller at a time.
-    pub(crate) async fn any_returned(&self) {
-        while !self.has_returned() {
-            self.changed.notified().await;
-        }
+    /// Ready when a command has returned.
+    pub(crate) fn poll_returned(&self, context: &Context<'_>) -> Poll<()> {
+        self.pipeline.register(context.waker());
+        if self.has_returned() { Poll::Ready(()) } else { Poll::Pending }
     }
 
     /// Resolves when every command is answered or returned.
@@ -91,6 +91,6 @@ impl Outstanding {
 impl Retry {
     pub(crate) fn give_back(self, responder: Responder) {
         self.outstanding.returned.lock().insert(self.number, (self.sent, responder));
-        self.outstanding.changed.notify_one();
+        self.outstanding.pipeline.wake();
     }
 }

@@ -20,16 +20,14 @@ pub(super) type Requests<'r> = BoxStream<'r, Result<Received, Refusal>>;
 pub(super) struct Inbox<'c> {
     requests: Requests<'c>,
     client: &'c Arc<Client>,
-    /// The room of a room socket.
-    bound: Option<RoomName>,
     /// Read, but not admitted yet.
     parked: Option<Received>,
     step: Step,
 }
 
 impl<'c> Inbox<'c> {
-    pub(super) fn new(requests: Requests<'c>, client: &'c Arc<Client>, bound: Option<RoomName>) -> Self {
-        Self { requests, client, bound, parked: None, step: Step::default() }
+    pub(super) fn new(requests: Requests<'c>, client: &'c Arc<Client>) -> Self {
+        Self { requests, client, parked: None, step: Step::default() }
     }
 
     /// The next command, once its units are free. Until then nothing more is read, which holds up a client that does not read its
@@ -45,7 +43,8 @@ impl<'c> Inbox<'c> {
                 let command = request.as_ref().ok().map(|request| &request.command);
                 let reply = command.map_or(ReplySize::Short, |command| command.properties().reply);
                 let parts = command.map_or(0, summaries::units);
-                let publish = command.and_then(|command| publish_load(command, *bytes, self.bound.as_ref()));
+                let publish =
+                    command.and_then(|command| publish_load(command, *bytes, self.client.only_room()));
                 let claim = self.client.admit(units(*bytes, reply, parts), publish).await;
                 if let Some(admitted) = self.parked.take().and_then(|it| self.limit(it, reply, claim)) {
                     return Ok(admitted);

@@ -17,17 +17,18 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::Stream;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use roomkeeper_fair::with_own_waker;
+use roomkeeper_host::errors;
 use roomkeeper_identity::Principal;
 use roomkeeper_limits::Peer;
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHint, Push, Reply, Request};
-use roomkeeper_types::{RoomName, Token};
+use roomkeeper_types::Token;
 
 use crate::client::{Client, Deliveries, Refusal, Responder, Scope};
 use crate::draining::{Dismissal, Mobility};
 use crate::node::ClientNode;
-use crate::pipeline::{Flow, Multiplexer, Pipeline};
+use crate::pipeline::Multiplexer;
 use inbox::{Inbox, Requests};
 use target::Target;
 
@@ -101,23 +102,14 @@ impl Connection {
     async fn run(self, requests: Requests<'_>) -> Ended {
         let Self { client, scope } = self;
         client.rooms.limiter().queue_tasks(&client.user());
-        let mobility = match *scope {
-            Scope::Multiplexed if client.address().is_some() => Mobility::Movable,
-            Scope::Multiplexed | Scope::Bound { .. } => Mobility::Fixed,
+        let (mobility, route) = match *scope {
+            Scope::Multiplexed if client.address().is_some() => (Mobility::Movable, None),
+            Scope::Multiplexed => (Mobility::Fixed, None),
+            Scope::Room { route, .. } => (Mobility::Fixed, Some(route)),
         };
-        let bound = match &*scope {
-            Scope::Bound { room, .. } => Some(room.clone()),
-            Scope::Multiplexed => None,
-        };
-        let mut inbox = Inbox::new(requests, &client, bound);
-        let commands = async {
-            match *scope {
-                Scope::Bound { room, here } => {
-                    serve_bound(&client, &mut inbox, &mut Pipeline::bound(client.clone(), room, here)).await
-                }
-                Scope::Multiplexed => serve_multiplexed(&client, &mut inbox).await,
-            }
-        };
+        // Boxed, like the other large parts: a connection's task is as large as its largest future.
+        let left =
+            client.room_socket.as_ref().zip(route).map(|(it, route)| Box::pin(it.left(&client, route)));
         let dismissal = pin!(async {
             tokio::select! {
                 dismissal = client.node.draining.dismissed(mobility) => match dismissal {
@@ -125,16 +117,22 @@ impl Connection {
                     Dismissal::Crowded => client.shed(),
                 },
                 () = client.stranded() => client.end(CloseCode::Draining, "this node does not reach the cluster"),
-                // Boxed: a connection's task is as large as its largest future.
                 reason = Box::pin(client.expired()) => client.end(CloseCode::Unauthorized, reason),
+                () = client.stop.cancelled() => {}
+                Some(()) = OptionFuture::from(left) => {}
             }
-            std::future::pending().await
         });
+        let mut inbox = Inbox::new(requests, &client);
+        let mut pipelines = Multiplexer::new(client.clone());
         tokio::select! {
             biased;
-            ended = with_own_waker(dismissal) => ended,
-            ended = commands => ended,
+            () = with_own_waker(dismissal) => {}
+            served = serve(&client, &mut inbox, &mut pipelines) => if let Err(ended) = served {
+                return ended;
+            }
         }
+        Box::pin(finish(&client, pipelines)).await;
+        Ended::Closing
     }
 
     /// Tells the client where its room's owner is, and ends the connection.
@@ -151,112 +149,60 @@ impl Connection {
     }
 }
 
-async fn serve_bound(client: &Arc<Client>, inbox: &mut Inbox<'_>, pipeline: &mut Pipeline) -> Ended {
-    let mut stopped = pin!(client.stop.cancelled());
+/// Runs commands until this node ends the connection. Fails if it ends otherwise.
+async fn serve(
+    client: &Arc<Client>,
+    inbox: &mut Inbox<'_>,
+    pipelines: &mut Multiplexer,
+) -> Result<(), Ended> {
+    // Before each command, or a client without a valid token could go on for as long as it sends without a pause.
     while !client.stop.is_cancelled() {
-        // Unbiased: a client that keeps the connection busy must not hold up the timeout of an earlier publish.
-        let step: BoxFuture<'_, Flow> = tokio::select! {
-            next = inbox.next(), if pipeline.takes_commands() => match next {
-                Ok((command, responder)) => Box::pin(run_bound(client, pipeline, command, responder)),
-                Err(ended) => return ended,
-            },
-            event = pipeline.watch() => Box::pin(pipeline.react(event)),
-            () = &mut stopped => break,
-        };
-        if step.await == Flow::End {
-            return Ended::Closing;
-        }
-    }
-    Box::pin(pipeline.finish()).await;
-    Ended::Closing
-}
-
-async fn run_bound(
-    client: &Client,
-    pipeline: &mut Pipeline,
-    command: Command,
-    mut responder: Responder,
-) -> Flow {
-    if client.rooms.checks().covers(pipeline.room()) {
-        responder.leave_backlog();
-    }
-    match authorised_target(client, command, Some(pipeline.room())) {
-        Ok(Target::Room(_, command)) => return pipeline.handle(command, responder).await,
-        Ok(Target::Heartbeat(heartbeat)) => {
-            responder.answer(client.answer_beat(&heartbeat));
-            for (_, seen) in heartbeat.rooms {
-                pipeline.beat(seen).await;
-            }
-        }
-        Ok(Target::Hello(hello)) => greet(client, &hello, responder, || pipeline.recheck_bound()).await,
-        Ok(Target::List(query)) => list(client, query, responder),
-        Ok(Target::Badges(query)) => count_badges(client, query, responder),
-        Ok(Target::Search(query)) => search(client, query, responder),
-        Ok(Target::Summaries(_)) => responder.answer(Err(summaries::needs_multiplexing())),
-        Err(error) => responder.answer(Err(error)),
-    }
-    Flow::On
-}
-
-async fn serve_multiplexed(client: &Arc<Client>, inbox: &mut Inbox<'_>) -> Ended {
-    let mut pipelines = Multiplexer::new(client.clone());
-    let mut stopped = pin!(client.stop.cancelled());
-    loop {
-        let next = tokio::select! {
-            // First, or a client without a valid token could go on for as long as it sends without a pause.
-            biased;
-            () = &mut stopped => {
-                Box::pin(pipelines.finish()).await;
-                return Ended::Closing;
-            }
-            next = inbox.next() => next,
-        };
-        let (command, responder) = match next {
-            Ok(next) => next,
-            Err(ended) => return ended,
-        };
-        let greeting: BoxFuture<'_, ()> = match authorised_target(client, command, None) {
-            Ok(Target::Hello(hello)) => {
-                let pipelines = &mut pipelines;
-                Box::pin(async move { greet(client, &hello, responder, || pipelines.forbid()).await })
-            }
-            Ok(Target::Room(room, command)) => {
-                pipelines.send(room, command, responder);
-                continue;
-            }
-            Ok(Target::Heartbeat(heartbeat)) => {
-                responder.answer(client.answer_beat(&heartbeat));
-                pipelines.beat(heartbeat);
-                continue;
-            }
-            Ok(Target::List(query)) => {
-                list(client, query, responder);
-                continue;
-            }
-            Ok(Target::Search(query)) => {
-                search(client, query, responder);
-                continue;
-            }
-            Ok(Target::Badges(query)) => {
-                count_badges(client, query, responder);
-                continue;
-            }
-            Ok(Target::Summaries(asked)) => {
-                summaries::watch(client, &mut pipelines, asked, responder);
-                continue;
-            }
-            Err(error) => {
-                responder.answer(Err(error));
-                continue;
-            }
+        let greeting: BoxFuture<'_, ()> = {
+            let (command, responder) = inbox.next().await?;
+            let Some((hello, responder)) = dispatch(client, pipelines, command, responder) else { continue };
+            let pipelines = &mut *pipelines;
+            Box::pin(async move { greet(client, &hello, responder, || pipelines.forbid()).await })
         };
         greeting.await;
     }
+    Ok(())
 }
 
-fn authorised_target(client: &Client, command: Command, bound: Option<&RoomName>) -> Result<Target, Error> {
-    client.check(&command, bound)?;
-    Target::of(command, bound)
+/// Answers a command or hands it on. Returns a `hello`, which later commands have to wait for.
+fn dispatch(
+    client: &Arc<Client>,
+    pipelines: &mut Multiplexer,
+    command: Command,
+    responder: Responder,
+) -> Option<(Hello, Responder)> {
+    let is_leaving = || client.room_socket.as_ref().is_some_and(|socket| socket.is_leaving());
+    match client.check(&command).and_then(|()| Target::of(command, client.only_room())) {
+        Ok(Target::Hello(hello)) => return Some((hello, responder)),
+        // The client is told where to go.
+        Ok(Target::Room(_, Command::Join(_) | Command::Watch(_))) if is_leaving() => {
+            responder.answer(Err(errors::no_owner()));
+        }
+        Ok(Target::Room(room, command)) => pipelines.send(room, command, responder),
+        Ok(Target::Heartbeat(heartbeat)) => {
+            responder.answer(client.answer_beat(&heartbeat));
+            pipelines.beat(heartbeat);
+        }
+        Ok(Target::List(query)) => list(client, query, responder),
+        Ok(Target::Search(query)) => search(client, query, responder),
+        Ok(Target::Badges(query)) => count_badges(client, query, responder),
+        Ok(Target::Summaries(asked)) => summaries::watch(client, pipelines, asked, responder),
+        Err(error) => responder.answer(Err(error)),
+    }
+    None
+}
+
+/// Ends a connection that takes no more commands.
+async fn finish(client: &Client, pipelines: Multiplexer) {
+    // Only a room socket whose room has moved has not stopped yet. Its publishes follow the room, however long that takes.
+    if client.stop.run_until_cancelled(client.all_answered()).await.is_some() {
+        client.end(CloseCode::Moved, "the room has another owner, or must be joined again");
+    }
+    pipelines.finish().await;
 }
 
 /// Runs a `hello`. Calls `rights_changed` before the reply if a new token allows more or less.

@@ -39,11 +39,6 @@ pub(super) fn units(command: &Command) -> u32 {
     (rooms.len() + rooms.len().div_ceil(ROOMS_PER_UNIT)) as u32
 }
 
-/// The answer on a socket that is bound to a room.
-pub(super) fn needs_multiplexing() -> Error {
-    Error::bad_request("summaries: only allowed on a multiplexed socket; use watch")
-}
-
 /// Begins a line for each room. A task does that and replies, so that other commands do not wait.
 pub(super) fn watch(
     client: &Arc<Client>,
@@ -87,7 +82,7 @@ pub(super) fn watch(
 /// Counts a watch against the connection's rate of commands, and authorises it.
 fn allow(client: &Client, watch: &Command) -> Result<(), Error> {
     client.check_rates(0, Instant::now())?;
-    client.check(watch, None)
+    client.check(watch)
 }
 
 impl Batch {

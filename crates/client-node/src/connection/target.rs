@@ -31,6 +31,9 @@ impl Target {
             Command::Search(search) if search.room.room.is_none() && bound.is_none() => {
                 Ok(Self::Search(search))
             }
+            Command::Summaries(_) if bound.is_some() => {
+                Err(Error::bad_request("summaries: only allowed on a multiplexed socket; use watch"))
+            }
             Command::Summaries(summaries) => Ok(Self::Summaries(summaries)),
             Command::Heartbeat(mut heartbeat) => {
                 name_rooms(&mut heartbeat, bound)?;

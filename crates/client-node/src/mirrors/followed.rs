@@ -4,13 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use roomkeeper_delivery::fanout::{Newcomer, SharedPush, Told, Waiter};
-use roomkeeper_delivery::mirror_wire::{End, JoinId, PageAsk};
-use roomkeeper_delivery::subscription::{MirroredFeed, Page, Readiness, Source};
-use roomkeeper_protocol::Error;
+use roomkeeper_delivery::mirror_wire::{End, HoldsAsk, JoinId, PageAsk};
+use roomkeeper_delivery::subscription::{MirroredFeed, OpenHolds, Page, Readiness, Source};
+use roomkeeper_host::errors;
+use roomkeeper_protocol::{Error, Isolation};
+use roomkeeper_room::HoldId;
+use roomkeeper_types::Offset;
 use tokio::sync::oneshot;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::oneshot::error::TryRecvError;
 
 use super::follower::Follower;
+use super::holds::HoldsReply;
 use super::pages::Reading;
 use super::rooms::{Following, Status};
 
@@ -22,14 +26,13 @@ pub(crate) struct Followed {
     /// The last stream that the client knows of.
     pub(super) stream: AtomicU64,
     pub(super) is_evicted: Arc<AtomicBool>,
-    /// For a bound client: cancelled when the stream of its join ends.
-    pub(super) stops: Option<CancellationToken>,
 }
 
 /// A subscription's end of a [`Followed`], which its pipeline shares.
 struct Feed {
     followed: Arc<Followed>,
     reading: Reading,
+    holds: Option<oneshot::Receiver<HoldsReply>>,
 }
 
 impl MirroredFeed for Feed {
@@ -53,8 +56,7 @@ impl MirroredFeed for Feed {
     fn take_resumed(&self) -> Option<Arc<SharedPush>> {
         let status = self.followed.following.status.load();
         let Status::Live { stream, resumed, .. } = &**status else { return None };
-        let is_news =
-            self.followed.stops.is_none() && self.followed.stream.swap(*stream, Ordering::Relaxed) != *stream;
+        let is_news = self.followed.stream.swap(*stream, Ordering::Relaxed) != *stream;
         resumed.as_ref().filter(|_| is_news).cloned()
     }
 
@@ -82,6 +84,29 @@ impl MirroredFeed for Feed {
         })
     }
 
+    fn holds(&mut self, after: Option<HoldId>, waiter: &Arc<Waiter>) -> Result<Option<OpenHolds>, Error> {
+        let Followed { follower, following, .. } = &*self.followed;
+        if matches!(**following.status.load(), Status::Ended(End::Deleted)) {
+            return Ok(Some(OpenHolds { pushes: Vec::new(), last: None, next: Offset(u64::MAX) }));
+        }
+        let Some(mut reply) = self.holds.take() else {
+            let ask = HoldsAsk { feed: following.feed, after: after.map(Into::into) };
+            follower.change(|rooms| {
+                self.holds = rooms.want_holds(ask, waiter.clone());
+                true
+            });
+            return self.holds.as_ref().map(|_| None).ok_or_else(errors::no_owner);
+        };
+        match reply.try_recv() {
+            Ok(reply) => reply.map(Some),
+            Err(TryRecvError::Closed) => Err(errors::no_owner()),
+            Err(TryRecvError::Empty) => {
+                self.holds = Some(reply);
+                Ok(None)
+            }
+        }
+    }
+
     fn forget_page(&mut self) {
         self.reading = Reading::default();
     }
@@ -93,12 +118,13 @@ impl MirroredFeed for Feed {
 
 impl Followed {
     pub(crate) fn into_source(self: Arc<Self>) -> Source {
-        Source::Mirrored(Box::new(Feed { followed: self, reading: Reading::default() }))
+        Source::Mirrored(Box::new(Feed { followed: self, reading: Reading::default(), holds: None }))
     }
 
-    /// For a bound client: cancelled when the mirror has lost the owner.
-    pub(crate) fn stops(&self) -> Option<CancellationToken> {
-        self.stops.clone()
+    /// Refuses a reader of held messages whose owner cannot serve it.
+    pub(crate) fn check_isolation(&self, isolation: Isolation) -> Result<(), Error> {
+        let is_served = isolation == Isolation::Committed || self.follower.has_holds();
+        if is_served { Ok(()) } else { Err(errors::needs_upgraded_nodes()) }
     }
 
     /// Takes the client out of presence for good. Returns whether it was a member.

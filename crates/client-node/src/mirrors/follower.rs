@@ -48,10 +48,8 @@ pub(crate) struct Follower {
 
 struct State {
     rooms: MirroredRooms,
-    joins: HashMap<JoinId, Waiting>,
+    joins: HashMap<JoinId, oneshot::Sender<JoinReply>>,
     pings: VecDeque<oneshot::Sender<()>>,
-    /// Cancelled and replaced at the end of each stream.
-    interrupted: CancellationToken,
     /// Its share of the node's count of feeds. The node's own hub counts those of owned shards.
     counted: i64,
 }
@@ -61,7 +59,7 @@ impl State {
     fn next_request(&mut self) -> Option<Request> {
         loop {
             match self.rooms.next_request()? {
-                Request::Join(join, _) if self.joins[&join].reply.is_closed() => {
+                Request::Join(join, _) if self.joins[&join].is_closed() => {
                     self.joins.remove(&join);
                     self.rooms.abandon(join);
                 }
@@ -71,11 +69,6 @@ impl State {
     }
 }
 
-struct Waiting {
-    reply: oneshot::Sender<JoinReply>,
-    is_bound: bool,
-}
-
 impl ShardFollower for Follower {
     fn new(rooms: Arc<Rooms>) -> Self {
         let hub = Hub::counting_subscriptions_with(rooms.hub());
@@ -83,7 +76,6 @@ impl ShardFollower for Follower {
             rooms: MirroredRooms::new(hub.clone(), rooms.metrics().resumptions_failed.clone()),
             joins: HashMap::new(),
             pings: VecDeque::new(),
-            interrupted: CancellationToken::new(),
             counted: 0,
         };
         let closed = CancellationToken::new();
@@ -112,7 +104,6 @@ impl ShardFollower for Follower {
 
     fn interrupt(&self) {
         let mut state = self.state.lock();
-        std::mem::take(&mut state.interrupted).cancel();
         state.rooms.interrupt();
         state.joins.clear();
         state.pings.clear();
@@ -142,10 +133,10 @@ impl Follower {
         if state.rooms.is_full() {
             return Err(refuse_mirror_join(&self.rooms.metrics().limited, JOINS_MAX).into());
         }
-        let NewJoin { ask, waiter, is_bound, .. } = join;
+        let NewJoin { ask, waiter, .. } = join;
         let (reply, receiver) = oneshot::channel();
         let join = state.rooms.join(ask, waiter);
-        state.joins.insert(join, Waiting { reply, is_bound });
+        state.joins.insert(join, reply);
         self.changed.notify_one();
         Ok(receiver)
     }
@@ -157,6 +148,10 @@ impl Follower {
             self.changed.notify_one();
         }
         has_changed
+    }
+
+    pub(super) fn has_holds(&self) -> bool {
+        self.state.lock().rooms.has_holds
     }
 
     /// Waits until the owner has applied all changes so far. Returns `false` if the stream ends first.
@@ -216,10 +211,13 @@ impl Follower {
     }
 
     fn apply(self: &Arc<Self>, report: Report, owner: NodeId) {
-        // A page makes room for the next one, and a revocation ends memberships.
-        self.changed.notify_one();
+        let is_push = matches!(report, Report::Push { .. });
         let mut state = self.state.lock();
         let answer = state.rooms.apply(report);
+        // A page makes room for the next one, and a revocation ends memberships.
+        if !is_push || state.rooms.has_changes() {
+            self.changed.notify_one();
+        }
         let feeds = if owner == self.rooms.host().identity().node { 0 } else { state.rooms.feeds() };
         self.count_feeds(&mut state, feeds);
         match answer {
@@ -227,15 +225,13 @@ impl Follower {
             // A receiver that is gone has stopped waiting.
             Some(Answer::Pong) => drop(state.pings.pop_front().map(|ping| ping.send(()))),
             Some(Answer::Join(join, result)) => {
-                let Waiting { reply, is_bound } = state.joins.remove(&join).expect("each join has a reply");
-                let stops = is_bound.then(|| state.interrupted.clone());
+                let reply = state.joins.remove(&join).expect("each join has a reply");
                 // If the client is gone, its subscription is released here, which takes the lock.
                 drop(state);
                 drop(reply.send(result.map(|accepted| {
                     let Accepted { ok, following, stream, subscriber, is_evicted } = *accepted;
                     let stream = AtomicU64::new(stream);
-                    let followed =
-                        Followed { follower: self.clone(), following, join, stream, is_evicted, stops };
+                    let followed = Followed { follower: self.clone(), following, join, stream, is_evicted };
                     Joined { ok, followed, subscriber }
                 })));
             }

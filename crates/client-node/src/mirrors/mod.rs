@@ -8,11 +8,12 @@
 //! stream. So a slow client holds up neither the mirror nor the owner.
 //!
 //! - `follower` keeps the stream, and `rooms` decides what to ask and what a report means.
-//! - `followed`: one subscription's access to its room. `pages`: the pages that subscriptions wait for.
+//! - `followed`: one subscription's access to its room. `pages`, `holds`: the reads that subscriptions wait for.
 //! - `shedding`: the events that give way while joins wait.
 
 mod followed;
 mod follower;
+mod holds;
 mod pages;
 mod rooms;
 #[cfg(test)]
@@ -36,8 +37,6 @@ pub(crate) struct NewJoin {
     pub(crate) ask: JoinAsk,
     /// Wakes the subscription for messages.
     pub(crate) waiter: Arc<Waiter>,
-    /// Whether the subscription stops with the present owner, because its client must hear of each move.
-    pub(crate) is_bound: bool,
     /// How long subscriptions wait for an owner.
     pub(crate) hold: Duration,
 }

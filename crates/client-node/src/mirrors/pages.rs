@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 /// Most pages requested at once. Bounds their memory (about 256 KiB each), and lets the owner go on reading the mirror.
-const IN_FLIGHT_MAX: usize = 8;
+pub(super) const IN_FLIGHT_MAX: usize = 8;
 
 /// The page that a subscription waits for between two turns, if any.
 #[derive(Default)]

@@ -13,11 +13,13 @@ use roomkeeper_delivery::fanout::{
     Batch, Hub, MemberId, Roster, SharedPush, Subscriber, Waiter, grant_changes,
 };
 use roomkeeper_delivery::mirror_wire::{
-    Change, End, FeedId, JoinAsk, JoinId, Refusal, Report, Request, Resume,
+    Change, End, FeedId, HoldsAsk, JoinAsk, JoinId, Refusal, Report, Request, Resume,
 };
 use roomkeeper_protocol::{JoinOk, Push};
 use roomkeeper_types::{Action, IdMap, LifeId, Offset, RoomName, UserId};
+use tokio::sync::oneshot;
 
+use super::holds::{HoldReads, HoldsReply};
 use super::pages::{PageRequest, Pages};
 
 /// Most members of one [`Change`], which bounds its size.
@@ -84,6 +86,9 @@ pub(super) struct MirroredRooms {
     joining: HashMap<JoinId, Joining>,
     joins: u64,
     pub(super) pages: Pages,
+    holds: HoldReads,
+    /// Whether the last owner that has reported on a feed serves holds.
+    pub(super) has_holds: bool,
 }
 
 struct Joining {
@@ -137,6 +142,8 @@ impl MirroredRooms {
             joining: HashMap::new(),
             joins: 0,
             pages: Pages::default(),
+            holds: HoldReads::default(),
+            has_holds: false,
         }
     }
 
@@ -165,6 +172,21 @@ impl MirroredRooms {
     /// Forgets a join that was not sent, because its client has stopped waiting.
     pub(super) fn abandon(&mut self, join: JoinId) {
         self.joining.remove(&join);
+    }
+
+    /// `None`: there is no owner that could answer.
+    pub(super) fn want_holds(
+        &mut self,
+        ask: HoldsAsk,
+        reader: Arc<Waiter>,
+    ) -> Option<oneshot::Receiver<HoldsReply>> {
+        let is_live = matches!(**self.rooms.get(&ask.feed)?.following.status.load(), Status::Live { .. });
+        (is_live && self.has_holds).then(|| self.holds.want(ask, reader))
+    }
+
+    /// Whether the owner has yet to hear of a change of subscribers.
+    pub(super) fn has_changes(&self) -> bool {
+        !self.changed.is_empty()
     }
 
     /// The ping follows all changes so far.
@@ -233,6 +255,7 @@ impl MirroredRooms {
         self.queued.clear();
         self.joining.clear();
         self.pages.give_up();
+        self.holds = HoldReads::default();
         if self.is_current.take().is_none() {
             return;
         }
@@ -273,13 +296,17 @@ impl MirroredRooms {
             }));
         }
         let page = |PageRequest { number, ask }| Request::Page(number, ask);
-        self.queued.pop_front().or_else(|| self.pages.next_ask().map(page))
+        self.queued
+            .pop_front()
+            .or_else(|| self.pages.next_ask().map(page))
+            .or_else(|| self.holds.next_request())
     }
 
     /// Applies the present stream's next report.
     pub(super) fn apply(&mut self, report: Report) -> Option<Answer> {
         match report {
-            Report::Joined { join, feed, ok, is_member } => {
+            Report::Joined { join, feed, ok, is_member, has_holds } => {
+                self.has_holds = has_holds;
                 let mut joining = self.joining.remove(&join)?;
                 joining.member.take_if(|_| !is_member);
                 let accepted = self.accept(feed, join, joining, *ok).ok_or_else(Refusal::moved);
@@ -290,9 +317,11 @@ impl MirroredRooms {
                 return Some(Answer::Join(join, Err(refusal)));
             }
             Report::Pong => return Some(Answer::Pong),
-            Report::Resumed { feed, owner, epoch } => {
+            Report::Resumed { feed, owner, epoch, has_holds } => {
+                self.has_holds = has_holds;
                 let following = &self.rooms.get(&feed)?.following;
                 let resumed = SharedPush::new(Push::Resumed { room: following.room.clone(), owner, epoch });
+                self.hub.miss_holds(following.life);
                 following.status.store(Arc::new(self.live(Some(resumed))));
                 self.hub.alert(following.life);
             }
@@ -306,6 +335,9 @@ impl MirroredRooms {
                     self.hub.alert(room.following.life);
                 }
             }
+            Report::OpenHold { number, push } => self.holds.add(number, push?),
+            Report::HoldsEnd { number, end } => self.holds.end(number, end),
+            Report::MissedHolds { feed } => self.hub.miss_holds(self.rooms.get(&feed)?.following.life),
             Report::Ended { feed, end } => self.end(feed, end),
             Report::Page { number, push, error } => {
                 self.pages.answered(number, &error.map_or_else(|| Ok(push.and_then(Batch::mirrored)), Err));

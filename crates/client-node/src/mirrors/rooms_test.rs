@@ -63,7 +63,13 @@ impl Mirror {
             committed: None,
             unread: None,
         };
-        match self.rooms.apply(Report::Joined { join, feed: FEED, ok: Box::new(ok), is_member: true }) {
+        match self.rooms.apply(Report::Joined {
+            join,
+            feed: FEED,
+            ok: Box::new(ok),
+            is_member: true,
+            has_holds: true,
+        }) {
             Some(Answer::Join(_, Ok(accepted))) => accepted,
             _ => panic!("the join is not accepted"),
         }
@@ -128,7 +134,7 @@ fn next_owner_hears_where_the_feed_ends_and_who_is_here_before_any_join() {
     mirror.ask("cat");
     mirror.rooms.begin(Arc::new(|| true));
     assert_eq!(mirror.requests(), ["resume at 6 for 2", "2 of 0 joins +1", "join 4"]);
-    mirror.rooms.apply(Report::Resumed { feed: FEED, owner: NodeId(3), epoch: Epoch(2) });
+    mirror.rooms.apply(Report::Resumed { feed: FEED, owner: NodeId(3), epoch: Epoch(2), has_holds: true });
     assert!(matches!(**ann.following.status.load(), Status::Live { stream: 2, resumed: Some(_), .. }));
 }
 

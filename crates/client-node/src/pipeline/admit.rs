@@ -1,7 +1,7 @@
 //! How the reads of a connection wait for [admission](roomkeeper_limits::Admission).
 //!
-//! A waiting read holds up the commands behind it in its pipeline, but not its connection. It gives way early if it holds up a publish,
-//! a join, or a bound client, whose connection is not read meanwhile.
+//! A waiting read holds up the commands behind it in its pipeline, but not its connection. It gives way early if it holds up a publish
+//! or a join.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -61,16 +61,13 @@ impl Pipeline {
         responder: &mut Responder,
         deadline: &mut Deadline,
     ) -> Result<(), Error> {
-        let (client, urgent) = (&*self.client, &*self.urgent);
-        // A client that is leaving must not wait for the next owner.
-        let queue = match self.machine.leaving().is_some() {
-            true => None,
-            false => client.rooms.read_queue(&self.room, *deadline).await,
-        };
+        let client = &*self.client;
+        let urgent = &self.shared.urgent;
+        let queue = client.rooms.read_queue(&self.room, *deadline).await;
         let reply = command.properties().reply;
         let is_summary = matches!(command, Command::Watch(watch) if watch.view == SUMMARY_VIEW);
         let priority = match command {
-            _ if client.is_bound || reply == ReplySize::Page => Priority::High,
+            _ if reply == ReplySize::Page => Priority::High,
             _ if is_summary => Priority::Low,
             _ => Priority::Normal,
         };
@@ -86,9 +83,7 @@ impl Pipeline {
             (value, Some(Arc::new(queue.enter(priority, Some(client.user())).await)))
         };
         let holds_up = async {
-            if !client.is_bound {
-                urgent.any().await;
-            }
+            urgent.any().await;
             sleep(HOLD_UP_MAX).await;
         };
         let entered = tokio::select! {

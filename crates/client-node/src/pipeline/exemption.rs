@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use roomkeeper_host::Deadline;
-use roomkeeper_protocol::{CloseCode, Command, Grants, Reply, RoomRef};
+use roomkeeper_protocol::{Command, Grants, Reply, RoomRef};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ pub(super) struct Exemption {
 }
 
 impl Exemption {
-    /// Called for each new token, which a join under way may see, and before each join and watch. Returns whether a check has just
+    /// Called for each new token, which a watch under way may see, and before each watch. Returns whether a check has just
     /// become due.
     pub(super) fn note_token(&self, client: &Client, room: &RoomName) -> bool {
         let identity = client.identity();
@@ -39,11 +39,11 @@ impl Exemption {
 impl Pipeline {
     /// Makes such a client join again, so that its grant is checked, unless the room has no grants or it was checked before.
     pub(super) async fn recheck_exemption(&mut self) {
-        self.exemption.is_due.store(false, Ordering::Release);
+        self.shared.exemption.is_due.store(false, Ordering::Release);
         // Even a client that is exempt again has to join: it may have missed pushes meanwhile.
-        let was_exempt = self.exemption.was_exempt.swap(false, Ordering::AcqRel);
-        self.exemption.had_open_rooms.store(false, Ordering::Release);
-        self.exemption.note_token(&self.client, &self.room);
+        let was_exempt = self.shared.exemption.was_exempt.swap(false, Ordering::AcqRel);
+        self.shared.exemption.had_open_rooms.store(false, Ordering::Release);
+        self.shared.exemption.note_token(&self.client, &self.room);
         if !self.receives_from_upstream() {
             return;
         }
@@ -53,9 +53,6 @@ impl Pipeline {
         // A room with grants lists the client's own, or refuses it. An open room refuses a token with `member`.
         match self.call(ask, deadline).await {
             Ok(Reply::Grants(page)) if page.grants.is_empty() || !was_exempt => {}
-            _ if self.client.is_bound => {
-                self.client.end(CloseCode::Moved, "the new token needs a grant: join again")
-            }
             _ => self.forbid(),
         }
     }

@@ -22,11 +22,6 @@ use crate::limits::SharedSlots;
 const RETRY: Duration = Duration::from_millis(20);
 
 impl Pipeline {
-    /// Whether this view follows its room by itself. A bound client must hear of each move instead.
-    pub(super) fn is_line(&self, view: &ViewId) -> bool {
-        view.is_summary() && !self.client.is_bound && !self.client.watches.is_upstream(view)
-    }
-
     /// Answers with a summary's value.
     pub(super) async fn begin_line(&mut self, watch: &Watch, responder: Responder, deadline: Deadline) {
         self.await_earlier_commands().await;
@@ -75,7 +70,7 @@ async fn begin(
             return responder.answer(Err(error));
         }
         let (first, outcome) = first_value(client, view, responder);
-        let Some(line) = client.watch_summary(view, start, first, None) else { return };
+        let Some(line) = client.watch_summary(view, start, first) else { return };
         client.watches.hold_line(view, Box::new(line));
         let (error, unanswered) = match timeout_at(deadline.reply, outcome).await {
             Ok(Ok(Some(failed))) => failed,

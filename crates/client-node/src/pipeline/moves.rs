@@ -1,8 +1,7 @@
 //! How a pipeline finds its room's owner, and goes on when the room moves.
 //!
-//! Publishes in flight go to the next owner from here, in their order, and so do the commands that the former owner has not run. A
-//! multiplexed client's views follow too (`resume`). A bound client is told where to go on. It stays connected for its publishes, and a
-//! little longer for commands that it sent before it heard of the move.
+//! Publishes in flight go to the next owner from here, in their order, and so do the commands that the former owner has not run. Views
+//! follow too (`resume`).
 
 use std::time::Duration;
 
@@ -16,10 +15,9 @@ use roomkeeper_relay::{Failure, RelayError};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::Pipeline;
 use super::machine::{Machine, OwnerState, Step, Wait};
-use super::requests::ask;
 use super::upstream::{LinkedUpstream, LocalUpstream, Notice, Status, Upstream};
-use super::{Flow, Pipeline};
 use crate::client::{Responder, Sent};
 
 impl Pipeline {
@@ -94,28 +92,10 @@ impl Pipeline {
         };
         let present = self.upstream.as_ref().map(|upstream| upstream.status().tenure.shard);
         if shard.zip(present).is_some_and(|(placed, present)| placed != present) {
-            if self.client.is_bound {
-                self.create_elsewhere(Command::Create(create), responder, deadline).await;
-                return None;
-            }
             self.tell(Notice::Superseded);
             Box::pin(self.lose()).await;
         }
         Some((create, responder))
-    }
-
-    /// Creates the room in its new shard. A bound client gets the reply before it hears that its room has moved.
-    async fn create_elsewhere(&mut self, command: Command, responder: Responder, deadline: Deadline) {
-        responder.answer(match self.connect(None, deadline).await {
-            Ok(mut upstream) => {
-                let reply = ask(&self.client, &mut *upstream, command, deadline).await;
-                let created = reply.await.unwrap_or_else(|_| Err(errors::no_owner()));
-                upstream.tell(Notice::Abandoned);
-                created
-            }
-            Err(error) => Err(error),
-        });
-        self.tell(Notice::Superseded);
     }
 }
 
@@ -126,14 +106,12 @@ const RETRY: Duration = Duration::from_millis(50);
 
 impl Pipeline {
     /// Gives the upstream up, and brings the commands that it has not run to the next owner.
-    pub(super) async fn follow_room(&mut self) -> Flow {
-        match self.lose().await {
-            Flow::On => self.resend_returned().await,
-            Flow::End => Flow::End,
-        }
+    pub(super) async fn follow_room(&mut self) {
+        self.lose().await;
+        self.resend_returned().await;
     }
 
-    pub(super) async fn resend_returned(&mut self) -> Flow {
+    pub(super) async fn resend_returned(&mut self) {
         while let Some((Sent { command, owner, deadline }, responder)) = self.returned.pop_front() {
             // A new token may have ended the room's views meanwhile.
             let is_forbidden = matches!(command, Command::Watch(_)) && !self.client.may_receive(&self.room);
@@ -144,15 +122,14 @@ impl Pipeline {
             } else {
                 self.send_to_owner(command, responder, Some(owner), deadline).await;
             }
-            if self.is_over() && self.lose().await == Flow::End {
-                return Flow::End;
+            if self.is_over() {
+                self.lose().await;
             }
         }
-        Flow::On
     }
 
     /// As [`Pipeline::drop_upstream`], and collects the commands that the upstream returns.
-    pub(super) async fn lose(&mut self) -> Flow {
+    pub(super) async fn lose(&mut self) {
         if self.has_returned() {
             self.tell(Notice::Superseded);
         }
@@ -162,23 +139,20 @@ impl Pipeline {
         if self.upstream.as_ref().is_some_and(|upstream| upstream.status().owes_view) {
             drop(timeout_at(grace_ends, outstanding.settled()).await);
         }
-        let flow = self.drop_upstream().await;
+        self.drop_upstream().await;
         drop(timeout_at(grace_ends, outstanding.settled()).await);
         for returned in outstanding.take_returned().rev() {
             self.returned.push_front(returned);
         }
-        flow
     }
 
     /// Gives the upstream up: it is lost, or a publish was refused or has an unknown outcome. Resumes the views or tells the client where to
-    /// go on, and hands publishes in flight to the next owner, or answers them. [`Flow::End`]: the client must be
-    /// closed.
-    async fn drop_upstream(&mut self) -> Flow {
-        let Some(mut upstream) = self.upstream.take() else { return Flow::On };
-        if upstream.owner() != ServedBy::Here && self.machine.leaving().is_none() && self.is_unused() {
+    /// go on, and hands publishes in flight to the next owner, or answers them.
+    async fn drop_upstream(&mut self) {
+        let Some(mut upstream) = self.upstream.take() else { return };
+        if upstream.owner() != ServedBy::Here && self.is_unused() {
             // The next command finds the next owner.
-            upstream.tell(Notice::Abandoned);
-            return Flow::On;
+            return upstream.tell(Notice::Abandoned);
         }
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         match Machine::before_loss(self.window.status(), owner_state(&*upstream)) {
@@ -186,14 +160,12 @@ impl Pipeline {
             Wait::Outcomes => drop(timeout_at(deadline, self.window.settled()).await),
             Wait::Nothing => {}
         }
-        self.arm(None);
         let Status { tenure, pause, .. } = upstream.status();
         if pause.is_active(Instant::now()) {
             self.pause = pause;
         }
         let receiving = self.receiving(&*upstream);
-        let steps =
-            self.machine.on_loss(self.window.status(), owner_state(&*upstream), receiving, Instant::now());
+        let steps = self.machine.on_loss(self.window.status(), owner_state(&*upstream), receiving);
         tracing::debug!(room = %self.room, ?steps, "a pipeline gives its upstream up");
         for step in steps {
             match step {
@@ -211,10 +183,8 @@ impl Pipeline {
                 Step::Abandon => upstream.tell(Notice::Abandoned),
                 Step::ReopenAtOwner => upstream.tell(Notice::Reopened),
                 Step::Resend => self.resend(tenure).await,
-                Step::Close => return Flow::End,
             }
         }
-        Flow::On
     }
 
     /// Hands publishes in flight to the next owner. They end unknown if there is none before the first deadline.
@@ -240,7 +210,7 @@ impl Pipeline {
             Some(upstream) => upstream.tell(Notice::Reopened),
             None => {
                 self.window.give_up();
-                if self.machine.on_no_owner(Instant::now()) {
+                if self.machine.on_no_owner() {
                     self.end_subscriptions();
                     let hint = self.client.rooms.find_owner(&self.room, Some(former), Instant::now()).await;
                     self.client.push(Push::Moved(hint));
@@ -252,16 +222,13 @@ impl Pipeline {
             self.window.give_up();
             return;
         }
-        let next = self.window.first_deadline();
-        self.arm(next);
-        for (publish, answer) in self.window.again() {
+        for (publish, proposal, answer) in self.window.again(|kept| kept.publish.clone()) {
             let window = self.window.status();
             // An earlier one has failed, perhaps before the owner had it.
             if window.is_broken || window.is_fenced() {
                 return;
             }
-            let submission = self.submission(publish, answer);
-            self.submit(submission).await;
+            self.submit(publish, proposal, answer).await;
         }
     }
 }

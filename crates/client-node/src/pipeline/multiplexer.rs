@@ -1,47 +1,40 @@
-//! Distributes a client's commands over one pipeline for each room. Each pipeline is a task, so a room without an owner holds up no other.
+//! Distributes a client's commands over one pipeline for each room, so that a room without an owner holds up no other.
 
-use std::pin::pin;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
-use futures::channel::mpsc::{self, UnboundedReceiver};
-use futures::{Stream, StreamExt};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_delivery::views::ViewId;
+use roomkeeper_fair::{Actor, Sent};
+use roomkeeper_host::IdleTimer;
 use roomkeeper_host::metrics::Limit;
-use roomkeeper_protocol::{Command, Error, ErrorCode, Heartbeat, Seen};
+use roomkeeper_host::window::Window;
+use roomkeeper_limits::Pause;
+use roomkeeper_protocol::{Command, Error, ErrorCode, Heartbeat};
 use roomkeeper_types::RoomName;
 use tokio::sync::oneshot;
-use tokio::task::coop::cooperative;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
 
-use super::admit::Urgent;
+use super::joins::Joined;
+use super::machine::Machine;
 use super::table::{LineTurn, PipelineHandle, Table, Work};
 use super::upstream::RelayPool;
 use super::{LAST_OUTCOMES, Pipeline};
 use crate::client::{Client, Outgoing, Responder};
 use crate::limits::CheckedPublishes;
 
-/// A pipeline that nothing depends on ends after this long without a command. A backend may publish to any number of rooms.
-const IDLE_MAX: Duration = Duration::from_secs(3);
-
-/// The pipelines of a client that uses many rooms.
+/// The pipelines of a client.
 pub(crate) struct Multiplexer {
     client: Arc<Client>,
     relays: Arc<RelayPool>,
+    /// A pipeline may lock it too, so none runs under this lock.
     table: Arc<Mutex<Table>>,
     running: TaskTracker,
     /// Made for the first publish to a checked room.
     checked: Option<Box<CheckedPublishes>>,
-}
-
-/// What a pipeline's task shares with its multiplexer.
-struct Shared {
-    /// See [`PipelineHandle::beat`].
-    beat: Arc<Mutex<Option<Box<Seen>>>>,
-    /// Weak, so that the queues close with the multiplexer.
-    table: Weak<Mutex<Table>>,
 }
 
 impl Multiplexer {
@@ -69,16 +62,18 @@ impl Multiplexer {
         self.await_line(&view);
         let (may_begin, joined_life) = oneshot::channel();
         let (running, ended) = oneshot::channel();
-        let table = &mut *self.table.lock();
+        let mut table = self.table.lock();
+        table.beginning.insert(view.clone(), ended);
         if let Some(pipeline) = table.pipelines.get_mut(&view.room) {
             pipeline.is_forbidden = false;
             // If the pipeline has stopped, the turn learns that.
-            drop(pipeline.send(Work::LetLineBegin(may_begin)));
+            let sent = pipeline.send(Work::LetLineBegin(may_begin));
+            drop(table);
+            sent.into_iter().for_each(Sent::run);
         } else {
             let life = table.joins.get(&view.room).map(|joined| joined.delivered.life);
             may_begin.send(life).expect("the receiver is still here");
         }
-        table.beginning.insert(view.clone(), ended);
         LineTurn { view, joined_life, running: Some(running), table: Arc::downgrade(&self.table) }
     }
 
@@ -107,7 +102,11 @@ impl Multiplexer {
         let work = match table.pipelines.get_mut(&room) {
             None => work,
             Some(pipeline) => match pipeline.send(work) {
-                Ok(()) => return pipeline.is_forbidden = false,
+                Ok(sent) => {
+                    pipeline.is_forbidden = false;
+                    drop(table);
+                    return sent.run();
+                }
                 Err(work) => work,
             },
         };
@@ -124,25 +123,35 @@ impl Multiplexer {
             }
             work => work,
         };
-        let (sender, receiver) = mpsc::unbounded();
-        let pipeline = Pipeline {
-            joined,
-            ..Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone())
-        };
-        let handle = PipelineHandle {
-            work: sender,
-            beat: Arc::default(),
-            is_forbidden: false,
-            exemption: pipeline.exemption.clone(),
-            urgent: pipeline.urgent.clone(),
-        };
-        let shared = Shared { beat: handle.beat.clone(), table: Arc::downgrade(&self.table) };
-        // Cannot fail: the receiver is still here.
-        drop(handle.send(work));
-        table.pipelines.insert(room, handle);
+        let pipeline = self.new_pipeline(room.clone(), joined);
+        let sent = pipeline.send(work);
+        table.pipelines.insert(room, pipeline);
         drop(table);
-        let running = self.running.track_future(run_pipeline(Box::new(pipeline), receiver, shared));
-        self.client.rooms.spawn_for_client(running);
+        sent.into_iter().for_each(Sent::run);
+    }
+
+    fn new_pipeline(&self, room: RoomName, joined: Option<Joined>) -> PipelineHandle {
+        let pipeline = Pipeline {
+            room,
+            client: self.client.clone(),
+            upstream: None,
+            joined,
+            resuming: None,
+            machine: Machine::default(),
+            window: Window::default(),
+            outstanding: None,
+            returned: VecDeque::new(),
+            relays: self.relays.clone(),
+            pause: Pause::default(),
+            idle: IdleTimer::default(),
+            shared: Arc::default(),
+            table: Arc::downgrade(&self.table),
+            _running: self.running.token(),
+        };
+        let shared = pipeline.shared.clone();
+        let client = self.client.clone();
+        let actor = Actor::new(pipeline, Box::new(move |run| spawn(&client, run)));
+        PipelineHandle { actor, is_forbidden: false, shared }
     }
 
     /// Tells the pipelines of rooms whose messages the client may not have any more. Once after each command is enough,
@@ -159,17 +168,19 @@ impl Multiplexer {
         }
         let mut table = self.table.lock();
         rooms.extend(table.joins.keys().cloned());
+        let mut sent = Vec::new();
         for (room, pipeline) in &mut table.pipelines {
             rooms.remove(room);
             if !pipeline.is_forbidden && !self.client.may_receive(room) {
                 pipeline.is_forbidden = true;
-                drop(pipeline.send(Work::Forbidden));
+                sent.extend(pipeline.send(Work::Forbidden));
             }
-            if pipeline.exemption.note_token(&self.client, room) {
-                drop(pipeline.send(Work::Recheck));
+            if pipeline.shared.exemption.note_token(&self.client, room) {
+                sent.extend(pipeline.send(Work::Recheck));
             }
         }
         drop(table);
+        sent.into_iter().for_each(Sent::run);
         // These lines and subscriptions have no pipeline.
         for room in rooms {
             if !self.client.may_receive(&room) {
@@ -181,17 +192,20 @@ impl Multiplexer {
     /// Passes a heartbeat on to the rooms' pipelines. A busy pipeline gets only the newest.
     pub(crate) fn beat(&self, heartbeat: Heartbeat) {
         let table = self.table.lock();
+        let mut sent = Vec::new();
         for (room, seen) in heartbeat.rooms {
             let Some(room) = room else { continue };
             if let Some(pipeline) = table.pipelines.get(&room) {
-                if pipeline.beat.lock().replace(Box::new(seen)).is_none() {
-                    drop(pipeline.send(Work::Beat));
+                if pipeline.shared.beat.lock().replace(Box::new(seen)).is_none() {
+                    sent.extend(pipeline.send(Work::Beat));
                 }
             } else if table.joins.contains_key(&room) {
                 // The subscription has outlasted its pipeline. The heartbeat's units bound these entries.
                 self.client.send(Outgoing::Beat(room, Box::new(seen)));
             }
         }
+        drop(table);
+        sent.into_iter().for_each(Sent::run);
     }
 
     /// Waits briefly for the outcomes of the commands in flight, and then closes the client.
@@ -205,87 +219,14 @@ impl Multiplexer {
     }
 }
 
-/// Runs a pipeline until its client is gone, or it is idle. If this node disconnects the client, queued commands are still
-/// served, for up to [`LAST_OUTCOMES`].
-async fn run_pipeline(mut pipeline: Box<Pipeline>, mut work: UnboundedReceiver<Work>, shared: Shared) {
-    let stop = pipeline.client.stop.clone();
-    {
-        let serving = serve_pipeline(&mut pipeline, &mut work, &shared);
-        tokio::pin!(serving);
+/// Gives a waiting pipeline a task. If this node disconnects the client, queued commands are still served, for up to [`LAST_OUTCOMES`].
+fn spawn(client: &Client, run: BoxFuture<'static, ()>) {
+    let given_up = client.stop.clone().cancelled_owned().then(|()| sleep(LAST_OUTCOMES));
+    client.rooms.spawn_for_user(client.user(), async move {
         tokio::select! {
-            () = &mut serving => {}
-            () = stop.cancelled() => drop(Box::pin(timeout(LAST_OUTCOMES, serving)).await),
+            biased;
+            () = run => {}
+            () = given_up => {}
         }
-    }
-    if stop.is_cancelled() {
-        pipeline.window.give_up();
-    }
-}
-
-/// Serves a pipeline until its queue is closed and empty.
-async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, shared: &Shared) {
-    // Postponing a timer takes no lock, unlike starting one.
-    let mut idle = pin!(sleep(IDLE_MAX));
-    loop {
-        let may_end = !pipeline.receives_from_upstream();
-        if may_end {
-            idle.as_mut().reset(Instant::now() + IDLE_MAX);
-        }
-        // Unbiased: a busy client must not hold up the timeout of an earlier publish.
-        tokio::select! {
-            next = cooperative(work.next()) => match next {
-                Some(Work::Command(next)) => {
-                    if Urgent::includes(&next.0) {
-                        pipeline.urgent.remove();
-                    }
-                    let leaves = matches!(next.0, Command::Leave(_) | Command::Unwatch(_));
-                    let handling = pipeline.handle(next.0, next.1);
-                    handling.await;
-                    if leaves && pipeline.joined.is_none() && end_if_idle(pipeline, work, shared) {
-                        return;
-                    }
-                }
-                Some(Work::Beat) => {
-                    let seen = shared.beat.lock().take().expect("it was stored before this entry");
-                    pipeline.beat(*seen).await;
-                }
-                Some(Work::Forbidden) => pipeline.forbid(),
-                Some(Work::LetLineBegin(line)) => {
-                    // Boxed, because an idle pipeline's task is as large as its largest future.
-                    Box::pin(pipeline.finish_earlier_commands()).await;
-                    // The line's connection may have stopped.
-                    line.send(pipeline.life()).ok();
-                }
-                Some(Work::AwaitLine(ended)) => drop(ended.await),
-                // `watch` returns it next.
-                Some(Work::Recheck) => {}
-                None => break,
-            },
-            event = pipeline.watch() => {
-                pipeline.react(event).await;
-            }
-            () = &mut idle, if may_end => {
-                if !pipeline.is_limited() && end_if_idle(pipeline, work, shared) {
-                    return;
-                }
-            }
-        }
-    }
-    if pipeline.client.stop.is_cancelled() {
-        Box::pin(pipeline.settle()).await;
-    }
-}
-
-/// Takes the pipeline out of its multiplexer if nothing is lost by that. Returns whether it did.
-fn end_if_idle(pipeline: &mut Pipeline, work: &UnboundedReceiver<Work>, shared: &Shared) -> bool {
-    // Without a multiplexer, the queue is closed.
-    let Some(table) = shared.table.upgrade() else { return false };
-    let mut table = table.lock();
-    let (queued, _) = work.size_hint();
-    let ends = queued == 0 && pipeline.is_unused() && !pipeline.awaits_reply();
-    if ends {
-        table.end_pipeline(&pipeline.room, pipeline.joined.take());
-        pipeline.release();
-    }
-    ends
+    });
 }

@@ -1,56 +1,56 @@
 //! Admits a client's publishes, and hands them to the upstream.
 
-use std::future::pending;
-
-use futures::future::BoxFuture;
 use roomkeeper_host::Deadline;
+use roomkeeper_host::window::{InFlight, Pending, Proposal};
 use roomkeeper_limits::{Exceeded, Pause};
-use roomkeeper_protocol::{Error, OwnerHint, Publish, Push, RoomRef};
+use roomkeeper_protocol::{Error, OwnerHint, Publish, Push, Reply};
+use roomkeeper_telemetry::Trace;
 use tokio::time::Instant;
 
 use super::Pipeline;
-use super::window::InFlight;
 use crate::client::Responder;
 
-/// A publish that the upstream has yet to take.
-pub(super) type Submission = BoxFuture<'static, ()>;
+/// A publish in flight.
+pub(super) struct Kept {
+    responder: Responder,
+    /// To be sent again. Shares its data with what was sent.
+    pub(super) publish: Publish,
+}
+
+impl Pending for Kept {
+    fn arrived(&self) -> Instant {
+        self.responder.taken()
+    }
+
+    fn trace(&self) -> &Trace {
+        &self.responder.trace
+    }
+
+    fn answer(self, reply: Result<Reply, Error>) {
+        self.responder.answer(reply);
+    }
+}
 
 impl Pipeline {
-    /// As [`Pipeline::publish`], for a pipeline that may have no upstream.
-    pub(super) async fn connect_and_publish(
-        &mut self,
-        publish: Publish,
-        responder: Responder,
-    ) -> Option<Submission> {
+    /// Returns when the publish is answered, the upstream has taken it, or it waits in the window for the next owner.
+    pub(super) async fn publish(&mut self, mut publish: Publish, mut responder: Responder) {
         let deadline =
             Deadline::of_publish(&self.client.rooms.config(), responder.taken(), publish.timeout_ms);
+        responder.trace.set("roomkeeper.room", &self.room);
         if self.upstream.is_none()
             && let Err(error) = Box::pin(self.connect_for_publish(deadline)).await
         {
-            responder.trace.set("roomkeeper.room", &self.room);
-            responder.answer(Err(error));
-            return None;
+            return responder.answer(Err(error));
         }
-        self.publish(publish, responder)
-    }
-
-    /// Takes a publish into the window. `None`: it is answered, or waits for the next owner.
-    pub(super) fn publish(&mut self, publish: Publish, mut responder: Responder) -> Option<Submission> {
-        let deadline =
-            Deadline::of_publish(&self.client.rooms.config(), responder.taken(), publish.timeout_ms).reply;
-        responder.trace.set("roomkeeper.room", &self.room);
         responder.note_owner(self.owner());
         if let Err(exceeded) = self.charge_sender(publish.messages.len()) {
-            responder.answer(Err(exceeded.into()));
-            return None;
+            return responder.answer(Err(exceeded.into()));
         }
-        let life = publish.room.life.or(self.life());
-        let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
-        let entered = self.window.enter(responder, deadline, publish.clone());
-        if self.armed.is_none_or(|armed| deadline < armed) {
-            self.arm(Some(deadline));
+        publish.room.life = publish.room.life.or(self.life());
+        let kept = Kept { responder, publish: publish.clone() };
+        if let Some((proposal, answer)) = self.window.enter(kept, deadline.reply) {
+            self.submit(publish, proposal, answer).await;
         }
-        entered.map(|answer| self.submission(publish, answer))
     }
 
     /// Whether a rate still refuses its publishes.
@@ -79,38 +79,29 @@ impl Pipeline {
         }
         let Err(error) = self.ensure_upstream(None, deadline).await else { return Ok(()) };
         self.window.fence();
-        if self.machine.on_no_owner(Instant::now()) {
+        if self.machine.on_no_owner() {
             self.end_subscriptions();
             self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
         }
         Err(error)
     }
 
-    pub(super) fn submission(&self, publish: Publish, answer: InFlight) -> Submission {
-        self.upstream.as_ref().expect("a publish has found its upstream").publish(publish, answer)
+    /// Waits until the upstream has taken a publish or is lost, or a publish in flight is overdue.
+    pub(super) async fn submit(&mut self, publish: Publish, proposal: Proposal, answer: InFlight<Kept>) {
+        let upstream = self.upstream.as_mut().expect("a publish has found its upstream");
+        if let Some(submitting) = upstream.publish(publish, proposal, answer) {
+            self.wait_for(submitting).await;
+        }
     }
 
-    /// Waits until the upstream has taken a publish or is lost, or a publish in flight is overdue.
-    pub(super) async fn submit(&mut self, mut submitting: Submission) {
-        let Self { upstream, window, timer, armed, .. } = self;
-        let upstream = upstream.as_mut().expect("a publish has found its upstream");
-        loop {
-            let overdue = async {
-                match armed {
-                    Some(_) => timer.as_mut().await,
-                    None => pending().await,
-                }
-            };
-            tokio::select! {
-                biased;
-                () = &mut submitting => return,
-                () = upstream.lost() => return,
-                () = overdue => {}
-            }
-            *armed = window.expire(Instant::now());
-            // `None`: everything is answered, including this publish.
-            let Some(at) = *armed else { return };
-            timer.as_mut().reset(at);
+    /// Waits for something that the upstream does, unless that is lost or a publish in flight is overdue first.
+    pub(super) async fn wait_for(&mut self, done: impl Future<Output = ()>) {
+        let upstream = self.upstream.as_mut().expect("a command has found its upstream");
+        tokio::select! {
+            biased;
+            () = done => {}
+            () = upstream.lost() => {}
+            () = self.window.expired() => {}
         }
     }
 }

@@ -13,7 +13,6 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::Pipeline;
-use super::machine::JoinRoute;
 use super::upstream::{Unanswered, Upstream};
 use crate::client::{Client, Responder, Sent};
 
@@ -27,11 +26,12 @@ impl Pipeline {
         }
         let (mut command, mut responder) = match command {
             Command::Leave(_) => return self.leave(responder).await,
-            Command::Credit(credit) => return self.credit(credit, responder).await,
+            Command::Credit(credit) => return self.credit(&credit, responder),
             Command::Unwatch(watch) => return self.end_view(&watch, responder),
             Command::Join(_) if self.machine.predates_fence(self.window.status(), responder.taken()) => {
                 return responder.answer(Err(errors::fenced()));
             }
+            Command::Join(join) => return self.join(&join, responder, deadline).await,
             Command::Create(create) => match self.place(create, responder, deadline).await {
                 Some((create, responder)) => (Command::Create(create), responder),
                 None => return,
@@ -39,9 +39,7 @@ impl Pipeline {
             command => (command, responder),
         };
         // A command means the life that the client joined, unless it names one.
-        if !matches!(command, Command::Join(_))
-            && let Some(room) = command.room_mut()
-        {
+        if let Some(room) = command.room_mut() {
             room.life = room.life.or(self.life());
         }
         if let Command::Links(links) = command {
@@ -53,18 +51,11 @@ impl Pipeline {
             responder.note_commit(self.room.clone(), commit);
             self.client.note_mark(&self.room, commit);
         }
-        if let Command::Watch(watch) = &command
-            && self.is_line(&ViewId::new(&self.room, watch))
-        {
-            return self.begin_line(watch, responder, deadline).await;
-        }
-        if let Command::Join(join) = &command
-            && self.machine.route(join) == JoinRoute::Mirror
-        {
-            return self.join_anywhere(join, responder, deadline).await;
-        }
-        if matches!(command, Command::Join(_) | Command::Watch(_)) {
-            self.exemption.note_token(&self.client, &self.room);
+        if let Command::Watch(watch) = &command {
+            if ViewId::new(&self.room, watch).is_summary() {
+                return self.begin_line(watch, responder, deadline).await;
+            }
+            self.shared.exemption.note_token(&self.client, &self.room);
         }
         if let Err(exceeded) = self.charge_sender(command.properties().messages) {
             return responder.answer(Err(exceeded.into()));
@@ -81,17 +72,12 @@ impl Pipeline {
         stale: Option<Tenure>,
         deadline: Deadline,
     ) {
-        if self.machine.leaving().is_some() && matches!(command, Command::Join(_) | Command::Watch(_)) {
-            // The client was told where to go.
-            return responder.answer(Err(errors::no_owner()));
-        }
         if let Err(error) = self.ensure_upstream(stale, deadline).await {
             return responder.answer(Err(error));
         }
         let owner = self.upstream.as_ref().expect("the command has found its upstream").status().tenure;
         let sent = Sent { command: command.clone(), owner, deadline };
         let unanswered = match command.clone() {
-            Command::Join(join) => self.join(&join, responder, deadline).await,
             Command::Watch(watch) => {
                 self.forget(&ViewId::new(&self.room, &watch));
                 self.outstanding.get_or_insert_default().add(sent, &mut responder);
@@ -143,7 +129,7 @@ impl Pipeline {
     /// Waits for the answer, or until the upstream is over. Publishes in flight meet their deadlines meanwhile.
     async fn await_answer(&mut self, answered: CancellationToken) {
         while !answered.is_cancelled() && !self.is_over() {
-            self.submit(Box::pin(answered.clone().cancelled_owned())).await;
+            self.wait_for(answered.cancelled()).await;
         }
     }
 
@@ -170,7 +156,7 @@ fn is_barrier(command: &Command) -> bool {
 }
 
 /// Sends a command in the client's name, and returns where its reply arrives.
-pub(super) async fn ask(
+async fn ask(
     client: &Arc<Client>,
     upstream: &mut dyn Upstream,
     command: Command,

@@ -1,11 +1,13 @@
-//! Continues a multiplexed client's views under the room's next owner, so that the client sees only a pause.
+//! Continues a client's views under the room's next owner, so that the client sees only a pause.
 //!
 //! Once there is an owner and the node admits it, the pipeline watches in the client's name. It takes commands while it waits for either.
 //! [`Resumption`] decides what follows a failure.
 
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use futures::FutureExt;
 use roomkeeper_delivery::views::ViewId;
 use roomkeeper_host::{Deadline, Route, Tenure, errors};
 use roomkeeper_limits::Slot;
@@ -16,7 +18,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::Pipeline;
 use super::admit::admit_resumption;
-use super::joins::Served;
 use super::machine::Receiving;
 use super::machine::resumption::{Failure, Resumption, Verdict};
 use super::upstream::{Notice, Upstream};
@@ -35,7 +36,7 @@ pub(super) struct Resuming {
 }
 
 /// The end of a resumption's wait.
-pub(crate) enum Waited {
+pub(super) enum Waited {
     /// The room's shard is served there, or has no owner in time.
     Route(Box<Route>),
     /// The node has admitted the requests or not, after this time.
@@ -45,12 +46,11 @@ pub(crate) enum Waited {
 }
 
 impl Resuming {
-    /// Cancel-safe.
-    pub(super) async fn waited(&mut self) -> Waited {
+    pub(super) fn poll_waited(&mut self, context: &mut Context<'_>) -> Poll<Waited> {
         let wait = self.wait.as_mut().expect("a resumption waits between its steps");
-        let waited = wait.await.unwrap_or(Waited::Failed);
+        let waited = ready!(wait.poll_unpin(context)).unwrap_or(Waited::Failed);
         self.wait = None;
-        waited
+        Poll::Ready(waited)
     }
 }
 
@@ -59,9 +59,7 @@ impl Pipeline {
         if !self.receives() {
             return Receiving::Nothing;
         }
-        // The reply to a watch could follow a newer value.
-        let is_tied = matches!(self.served(), Some(Served::Upstream)) || lost.status().owes_view;
-        if is_tied { Receiving::Tied } else { Receiving::Resumable }
+        if lost.status().owes_view { Receiving::Tied } else { Receiving::Resumable }
     }
 
     /// Begins to resume, or begins again after a second loss.
@@ -172,13 +170,10 @@ impl Pipeline {
 
     async fn watch_again(&mut self, view: Arc<ViewId>, deadline: Deadline) -> Result<(), Error> {
         // The watch of an app's view would create a room that was deleted meanwhile, unless it names a life.
-        let life = match view.is_summary() {
-            true => None,
-            false => match self.call(Command::Life(RoomRef::default()), deadline).await? {
-                Reply::Life(life) => Some(life.life),
-                _ => return Err(errors::mixed_up()),
-            },
+        let Reply::Life(current) = self.call(Command::Life(RoomRef::default()), deadline).await? else {
+            return Err(errors::mixed_up());
         };
+        let life = Some(current.life);
         let watch =
             Watch { room: RoomRef { room: None, life }, view: view.view.clone(), args: view.args.clone() };
         let (sender, reply) = oneshot::channel();

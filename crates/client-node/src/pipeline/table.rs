@@ -1,17 +1,18 @@
-//! What a client's multiplexer keeps of its rooms: the queues of running pipelines, the joins that have outlasted theirs, and the lines
+//! What a client's multiplexer keeps of its rooms: the pipelines, the joins that have outlasted theirs, and the lines
 //! that begin without one. Whatever ends removes its own entry, because a resting client sends no command that could do so.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-use futures::channel::mpsc::{TrySendError, UnboundedSender};
 use parking_lot::Mutex;
 use roomkeeper_delivery::views::ViewId;
+use roomkeeper_fair::{Actor, Sent};
 use roomkeeper_protocol::{Command, Seen};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
+use super::Pipeline;
 use super::admit::Urgent;
 use super::exemption::Exemption;
 use super::joins::Joined;
@@ -27,19 +28,25 @@ pub(super) struct Table {
     pub(super) beginning: HashMap<Arc<ViewId>, oneshot::Receiver<()>>,
 }
 
-/// The sending side of a pipeline's queue.
+/// The sending side of a pipeline.
 pub(super) struct PipelineHandle {
-    /// Unbounded by type; the client's units bound the commands in all pipelines together.
-    pub(super) work: UnboundedSender<Work>,
-    /// The heartbeat that is waiting. A newer one replaces it, because a compact client does not repeat what it has reported.
-    pub(super) beat: Arc<Mutex<Option<Box<Seen>>>>,
+    /// The client's units bound the commands in all pipelines together.
+    pub(super) actor: Actor<Pipeline>,
     /// Whether the pipeline was last told that its client may not have the room's messages.
     pub(super) is_forbidden: bool,
-    pub(super) exemption: Arc<Exemption>,
-    pub(super) urgent: Arc<Urgent>,
+    pub(super) shared: Arc<Shared>,
 }
 
-/// An entry of a pipeline's queue. Boxed, because even an empty queue has room for one. Tokio's has room for 32.
+/// What reaches a pipeline past its queue.
+#[derive(Default)]
+pub(super) struct Shared {
+    /// The heartbeat that is waiting. A newer one replaces it, because a compact client does not repeat what it has reported.
+    pub(super) beat: Mutex<Option<Box<Seen>>>,
+    pub(super) exemption: Exemption,
+    pub(super) urgent: Urgent,
+}
+
+/// An entry of a pipeline's queue.
 pub(super) enum Work {
     Command(Box<(Command, Responder)>),
     /// A heartbeat is waiting.
@@ -75,11 +82,11 @@ impl Table {
 
 impl PipelineHandle {
     /// Returns the command if the pipeline has stopped with its connection, or has panicked.
-    pub(super) fn send(&self, work: Work) -> Result<(), Work> {
+    pub(super) fn send(&self, work: Work) -> Result<Sent<Pipeline>, Work> {
         if matches!(&work, Work::Command(next) if Urgent::includes(&next.0)) {
-            self.urgent.add();
+            self.shared.urgent.add();
         }
-        self.work.unbounded_send(work).map_err(TrySendError::into_inner)
+        self.actor.send(work)
     }
 }
 

@@ -1,5 +1,5 @@
 //! Watching views of a room through the pipeline's upstream. Each client watches an app's view at the room's owner, because the view may
-//! depend on who watches. Most summaries take the way of `lines` instead.
+//! depend on who watches. Summaries take the way of `lines` instead.
 
 use std::sync::Arc;
 

@@ -10,7 +10,6 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use roomkeeper_limits::{Charge, Exceeded};
 use roomkeeper_protocol::{Codec, CurrentMessage, Data, Item, Push, ReactionTotal, Relations};
-use roomkeeper_relay::Protobuf;
 use roomkeeper_room::{Item as Stored, PayloadKind, read};
 use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, RoomName};
 use tokio::sync::OnceCell;
@@ -29,6 +28,9 @@ pub struct SharedPush {
     /// Its share of the budget for unread bytes, if it is the value of a view.
     charge: OnceLock<Box<Charge>>,
 }
+
+/// A push in the protocol's binary encoding.
+pub(crate) struct Protobuf(pub(crate) Bytes);
 
 /// A list that grows without a lock. It has at most one entry of each type.
 #[derive(Default)]
@@ -52,7 +54,7 @@ impl SharedPush {
     }
 
     /// A push from another node, which need not be encoded again for binary clients.
-    pub fn relayed(push: Push, encoded: Protobuf) -> Arc<Self> {
+    pub(crate) fn relayed(push: Push, encoded: Protobuf) -> Arc<Self> {
         let encodings = Encodings(OnceLock::from(Encoding::last(encoded)));
         Arc::new(Self { push, encodings, charge: OnceLock::new() })
     }
@@ -142,6 +144,11 @@ impl Ring {
         }
     }
 
+    /// Counts an event that never arrived, so that every reader finds it missing.
+    pub(super) fn skip(&mut self) {
+        *self = Self { next: self.next + 1, ..Self::default() };
+    }
+
     /// Number of the event that comes next.
     pub(super) fn next(&self) -> EventNumber {
         self.next
@@ -191,28 +198,20 @@ impl Batch {
         Some(Self { push, first, last, changes_grants, removes_content, anchors })
     }
 
-    /// Items from the room's owner, and their push as it was encoded. `None` if there are no items.
-    pub fn relayed(room: RoomName, mut items: Vec<Item>, encoded: Option<Protobuf>) -> Option<Self> {
-        let anchors = Anchors::detach(&mut items);
-        let push = Push::Messages { room, items };
-        // Clients get no anchors.
-        let batch = Self::of(match encoded.filter(|_| anchors.is_empty()) {
-            Some(encoded) => SharedPush::relayed(push, encoded),
-            None => SharedPush::new(push),
-        })?;
-        let anchors = batch.anchors.is_some().then(|| Arc::new(OnceCell::from(anchors)));
-        Some(Self { anchors, ..batch })
-    }
-
-    /// Like `relayed`, for a whole push, which is shared unless it has anchors. `None` unless it is a `messages` push with items.
+    /// A push from the room's owner, which is shared unless it has anchors. `None` unless it is a `messages` push with items.
     pub fn mirrored(push: Arc<SharedPush>) -> Option<Self> {
-        let batch = Self::of(push)?;
-        let Some(anchors) = &batch.anchors else { return Some(batch) };
+        let mut batch = Self::of(push)?;
         let has_anchor = |item: &Item| item.attributes.as_ref().is_some_and(|it| it.anchor.is_some());
-        if batch.items().iter().any(has_anchor) {
-            return Self::relayed(batch.push.push().room().clone(), batch.items().to_vec(), None);
+        let mut anchors = Anchors::default();
+        if batch.anchors.is_some() && batch.items().iter().any(has_anchor) {
+            // Clients get no anchors.
+            let mut items = batch.items().to_vec();
+            anchors = Anchors::detach(&mut items);
+            batch = Self::new(batch.push.push().room(), items)?;
         }
-        anchors.set(Anchors::default()).expect("the batch is new");
+        if let Some(cell) = &batch.anchors {
+            cell.set(anchors).expect("the batch is new");
+        }
         Some(batch)
     }
 

@@ -266,10 +266,17 @@ impl Feed {
         self.has_events.store(true, Ordering::Release);
     }
 
-    pub(super) fn listen(&self, id: u64, waiter: Arc<Waiter>) -> [EventNumber; 2] {
+    pub(super) fn listen(&self, id: u64, waiter: Arc<Waiter>) {
         self.event_waiters.lock().insert(id, waiter);
-        let state = self.state.lock();
-        [state.events[0].next(), state.events[1].next()]
+    }
+
+    pub(super) fn next_event(&self, kind: EventKind) -> EventNumber {
+        self.state.lock().events[kind as usize].next()
+    }
+
+    pub(super) fn miss_holds(&self) {
+        self.state.lock().events[EventKind::Hold as usize].skip();
+        self.mark_events();
     }
 
     /// The subscribers to wake for what has happened since the last call, and the number of new messages. An alert wakes all of

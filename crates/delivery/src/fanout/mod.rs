@@ -40,7 +40,7 @@ use wakes::Passes;
 
 pub use event::current_to_protocol;
 pub use event::{Batch, SharedPush, to_protocol};
-pub(crate) use event::{EventNumber, Found};
+pub(crate) use event::{EventNumber, Found, Protobuf};
 pub(crate) use feed::EventKind;
 pub use feed::Step;
 pub(crate) use grants::GrantWatch;
@@ -206,6 +206,14 @@ impl Hub {
     pub fn tell(&self, life: LifeId, push: Arc<SharedPush>) {
         if let Some(feed) = self.feed(life) {
             feed.tell(push);
+            self.mark_dirty(&feed);
+        }
+    }
+
+    /// Tells a life's readers of held messages that events may be missing.
+    pub fn miss_holds(&self, life: LifeId) {
+        if let Some(feed) = self.feed(life) {
+            feed.miss_holds();
             self.mark_dirty(&feed);
         }
     }
@@ -418,9 +426,14 @@ impl Subscriber {
     }
 
     /// Wakes the subscriber for events too, by a separate waiter, so that a client without credit is not woken for
-    /// messages. Returns the number of the next event of each kind.
-    pub(crate) fn listen(&self, waiter: Arc<Waiter>) -> [EventNumber; 2] {
-        self.feed.listen(self.id, waiter)
+    /// messages.
+    pub(crate) fn listen(&self, waiter: Arc<Waiter>) {
+        self.feed.listen(self.id, waiter);
+    }
+
+    /// The number of the next event of a kind.
+    pub(crate) fn next_event(&self, kind: EventKind) -> EventNumber {
+        self.feed.next_event(kind)
     }
 
     /// What there is of a kind at `number`.

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use roomkeeper_protocol::Error;
+use roomkeeper_room::HoldId;
 use roomkeeper_types::Offset;
 
+use super::OpenHolds;
 use crate::fanout::{Batch, Newcomer, SharedPush, Told, Waiter};
 use crate::mirror_wire::PageAsk;
 
@@ -16,7 +18,7 @@ pub trait MirroredFeed: Send + Sync {
     /// Whether the subscription cannot continue, and its client has to join again.
     fn is_dropped(&self) -> bool;
 
-    /// The push `resumed`, once after each change of the stream. A bound client gets none, and nothing of the next stream.
+    /// The push `resumed`, once after each change of the stream.
     fn take_resumed(&self) -> Option<Arc<SharedPush>>;
 
     /// The next presence push for the subscriber.
@@ -30,6 +32,12 @@ pub trait MirroredFeed: Send + Sync {
     /// # Errors
     /// It cannot be read.
     fn page(&mut self, ask: PageAsk, waiter: &Arc<Waiter>) -> Result<Page, Error>;
+
+    /// Takes the room's open holds after `after`, or asks for them and wakes `waiter` when they have arrived.
+    ///
+    /// # Errors
+    /// They cannot be read. `unavailable` or `timeout`: ask again soon.
+    fn holds(&mut self, after: Option<HoldId>, waiter: &Arc<Waiter>) -> Result<Option<OpenHolds>, Error>;
 
     /// Drops a page that was asked for earlier.
     fn forget_page(&mut self);

@@ -8,6 +8,7 @@ mod catch_up;
 mod credit;
 mod events;
 mod guard;
+mod holds;
 mod membership;
 mod mirrored;
 mod open;
@@ -21,27 +22,32 @@ use std::sync::Arc;
 use roomkeeper_auth::Identity;
 use roomkeeper_fair::{Bucket, Rate};
 use roomkeeper_limits::{Charge, Payer, item_size};
-use roomkeeper_protocol::{Error, JoinOk, Push, Seen};
+use roomkeeper_protocol::{Error, ErrorCode, JoinOk, Push, Seen};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Access, Action, LifeId, Offset, RoomName};
 use tokio::time::Instant;
 
-use crate::fanout::{Batch, Entry, GrantWatch, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
+use crate::fanout::{
+    Batch, Entry, EventKind, EventNumber, Found, GrantWatch, SharedPush, Step, Subscriber, SubscriptionId,
+    Waiter,
+};
 use crate::mirror_wire::PageAsk;
 use beat::{Beat, HeartbeatState, Step as BeatStep};
 use catch_up::CatchUp;
 use credit::Credit;
-use events::HoldsMissed;
 use guard::Guard;
+use holds::{Holds, HoldsMissed};
 use membership::ReportedPresence;
+use source::PAGE_BYTES;
 
 pub use credit::Grant;
-pub use events::{Attendance, Events};
-pub use membership::{Counted, PresenceRules};
+pub use events::Events;
+pub use holds::OpenHolds;
+pub use membership::PresenceRules;
 pub use mirrored::{MirroredFeed, Page, Readiness};
 pub use open::Recipient;
 pub use resources::Resources;
-pub use source::{PAGE_BYTES, Source, open_holds, page_for_mirror};
+pub use source::{Source, open_holds, page_for_mirror};
 pub use table::{SUSPENDED_CHECK, Subscriptions};
 
 /// Bytes a second that heartbeats may fetch. The next heartbeat finds what is still missing.
@@ -78,8 +84,12 @@ pub struct Subscription {
     reported_presence: ReportedPresence,
     /// Limits what heartbeats fetch.
     synced: Bucket,
-    /// Everything besides messages. `None`: the user has lost its grant.
+    /// Signals and presence. `None`: the user has lost its grant.
     events: Option<Events>,
+    /// `None`: it is no client that wants held messages.
+    holds: Option<Box<Holds>>,
+    /// For a mirror with such clients: the next event of a hold.
+    forwarded_holds: Option<EventNumber>,
     /// The user's grant as events must respect it, if the user needs one.
     watch: Option<Arc<GrantWatch>>,
     /// Offsets between the join and the start of `watch`. No event is sent until they are checked for changes of the grant.
@@ -103,6 +113,8 @@ pub enum Turn {
     Push(Arc<SharedPush>),
     /// These messages from the log, with the charge for their bytes.
     Page(Arc<SharedPush>, Option<Box<Charge>>),
+    /// Only for a mirror: it lacks events of holds. There may be more.
+    MissedHolds,
     /// Nothing for now.
     Wait,
     /// Nothing while the ownership is in doubt, or the user has used up a budget. Ask again soon.
@@ -131,7 +143,7 @@ pub enum LogGap {
         /// The first offset that is kept.
         found: Offset,
     },
-    /// The client was too slow to hear of every hold.
+    /// The client cannot be told what became of every hold.
     #[error(transparent)]
     HoldsMissed(#[from] HoldsMissed),
 }
@@ -167,6 +179,8 @@ impl Subscription {
             reported_presence: ReportedPresence::NeverAway,
             synced: Bucket::default(),
             events: None,
+            holds: None,
+            forwarded_holds: None,
             watch: None,
             unchecked: from..from,
             deferred: None,
@@ -210,9 +224,7 @@ impl Subscription {
             self.note_here(true);
         }
         let repeated = self.heartbeats.repeat(self.position).filter(|_| !self.skips_items);
-        let Some(mut beat) = repeated else {
-            return self.events.as_mut().is_some_and(|events| events.returning().is_some());
-        };
+        let Some(mut beat) = repeated else { return false };
         beat.go_on_at(self.at_join.start);
         self.beat = Some(beat);
         true
@@ -291,11 +303,6 @@ impl Subscription {
         {
             return Ok(turn);
         }
-        if let Source::Local(owned) = &self.source
-            && let Some(counted) = self.events.as_mut().and_then(Events::returning)
-        {
-            Box::pin(counted.readmit(node, owned, &self.subscriber)).await;
-        }
         if self.beat.is_some()
             && let Some(turn) = Box::pin(self.answer_beat(node)).await?
         {
@@ -317,17 +324,14 @@ impl Subscription {
             Readiness::Ready if self.subscriber.is_over() => Some(Step::Ended),
             Readiness::Ready => None,
         };
-        if let Some(events) = &mut self.events
-            && let Some(after) = events.unread_behind()
-        {
-            let of = (self.subscriber.room().clone(), self.subscriber.life());
-            match Box::pin(self.source.holds(node, of, after)).await.map_err(LogGap::Unreadable)? {
-                Some(open) => events.read_open(open),
-                None => return Ok(Turn::Suspended),
+        // Checked after the messages but sent before them, so that a held message arrives before its confirmation.
+        if let Some(events) = &self.events {
+            events.waiter().taken();
+            if let Some(turn) = self.next_hold()? {
+                return Ok(turn);
             }
         }
-        // Checked after the messages but sent before them, so that a held message arrives before its confirmation.
-        if let Some(push) = self.next_event()? {
+        if let Some(push) = self.next_event() {
             return Ok(Turn::Push(push));
         }
         match step {
@@ -401,33 +405,75 @@ impl Subscription {
         Ok(None)
     }
 
-    /// The next signal, hold or change of presence. There are none once the user has lost its grant, even if the client lags.
-    fn next_event(&mut self) -> Result<Option<Arc<SharedPush>>, LogGap> {
-        let Some(events) = &mut self.events else { return Ok(None) };
+    /// The next event of a hold for a mirror. Rooms with grants have no holds, so it need not wait for revocations.
+    pub fn next_forwarded_hold(&mut self) -> Option<Turn> {
+        let number = self.forwarded_holds.as_mut()?;
+        match self.subscriber.event(EventKind::Hold, *number) {
+            Found::Event(event) => {
+                *number += 1;
+                Some(Turn::Push(event))
+            }
+            Found::Missed(_) => {
+                *number = self.subscriber.next_event(EventKind::Hold);
+                Some(Turn::MissedHolds)
+            }
+            Found::None => None,
+        }
+    }
+
+    /// `None`: messages may follow.
+    fn next_hold(&mut self) -> Result<Option<Turn>, LogGap> {
+        if let Some(turn) = self.next_forwarded_hold() {
+            return Ok(Some(turn));
+        }
+        let (Some(holds), Source::Mirrored(feed), Some(events)) =
+            (&mut self.holds, &mut self.source, &self.events)
+        else {
+            return Ok(None);
+        };
+        loop {
+            if let Some(push) = holds.next(&self.subscriber, self.position)? {
+                return Ok(Some(Turn::Push(push)));
+            }
+            let Some(after) = holds.wanted() else { return Ok(None) };
+            match feed.holds(after, events.waiter()) {
+                Ok(Some(open)) => holds.read(open),
+                Ok(None) => return Ok(Some(Turn::Wait)),
+                Err(error) if matches!(error.code, ErrorCode::Unavailable | ErrorCode::Timeout) => {
+                    return Ok(Some(Turn::Suspended));
+                }
+                Err(error) => return Err(LogGap::Unreadable(error)),
+            }
+        }
+    }
+
+    /// The next signal or change of presence. There are none once the user has lost its grant, even if the client lags.
+    fn next_event(&mut self) -> Option<Arc<SharedPush>> {
+        let events = self.events.as_mut()?;
         if matches!(self.guard, Guard::Mirror { .. }) {
             // The mirror's node must know all earlier revocations when it gets an event.
             if self.deferred.is_none() {
-                let event = events.next(&self.subscriber, &self.source)?;
+                let event = events.next(&self.subscriber, &self.source);
                 self.deferred = event.map(|event| (self.subscriber.next(), event));
             }
-            return Ok(self.deferred.take_if(|(after, _)| self.position >= *after).map(|(_, event)| event));
+            return self.deferred.take_if(|(after, _)| self.position >= *after).map(|(_, event)| event);
         }
-        let event = events.next(&self.subscriber, &self.source)?;
+        let event = events.next(&self.subscriber, &self.source);
         let is_sabotaged =
             sabotage::is(Bug::SignalAfterRevocation) && !matches!(self.source, Source::Local(_));
-        let Some(watch) = self.watch.as_ref().filter(|_| !is_sabotaged) else { return Ok(event) };
+        let Some(watch) = self.watch.as_ref().filter(|_| !is_sabotaged) else { return event };
         // After the event was taken, so that none which follows a revocation slips through.
         let Some(actions) = watch.actions() else {
             self.events = None;
             if let Some(followed) = self.source.mirrored() {
                 followed.end_membership();
             }
-            return Ok(None);
+            return None;
         };
         let shows_members = actions.has(Action::Presence);
         let has_changed = events.show_members(shows_members);
         let is_hidden = |event: &Arc<SharedPush>| !shows_members && matches!(event.push(), Push::Presence(_));
-        if has_changed && event.as_ref().is_none_or(is_hidden) { self.next_event() } else { Ok(event) }
+        if has_changed && event.as_ref().is_none_or(is_hidden) { self.next_event() } else { event }
     }
 
     /// Reads what the guard has to know of a batch. Returns whether the batch may still be handed out.
@@ -569,6 +615,9 @@ impl Subscription {
         self.must_rejoin = end == Some(to);
         self.position = to.next();
         self.catch_up.release();
+        if let Some(holds) = &mut self.holds {
+            holds.confirm(&batch.items()[..batch.items().partition_point(|item| item.offset <= to)]);
+        }
         if self.counts_deliveries && !self.skips_items {
             node.metrics().messages_delivered.inc_by(to.next().get() - from.get());
         }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use roomkeeper_protocol::{Join, JoinOk};
+use roomkeeper_protocol::{Isolation, Join, JoinOk};
 
-use super::{Attendance, Credit, Events, Subscription};
-use crate::fanout::{MemberId, Newcomer, Ready, SubscriptionId, Waiter};
+use super::{Credit, Events, Holds, Subscription};
+use crate::fanout::{EventKind, MemberId, Newcomer, Ready, SubscriptionId, Waiter};
 
 /// A subscription that is about to begin, and who is woken for it.
 #[derive(Clone)]
@@ -24,23 +24,19 @@ impl Recipient {
 }
 
 impl Subscription {
-    /// Applies a client's choice of credit and of items.
-    pub fn with_choices(self, join: &Join) -> Self {
+    /// Applies a client's choices, and adds the events of its mirror's feed from now on. The owner counts the client as this member.
+    pub fn for_client(self, recipient: &Recipient, member: MemberId, join: &Join, ok: &JoinOk) -> Self {
         let credit = join.credit.map(|ahead| Credit::new(ahead, self.position, join.consumer.clone()));
-        Self { credit, skips_items: join.skip_items, ..self }
+        let newcomer = Box::new(Newcomer { id: member, count: ok.members });
+        let events = Events::new(&self.subscriber, recipient.waiter())
+            .with_presence(Some(newcomer), join.presence == Some(true));
+        let holds = (join.isolation == Isolation::Uncommitted)
+            .then(|| Box::new(Holds::new(self.subscriber.next_event(EventKind::Hold))));
+        Self { credit, skips_items: join.skip_items, holds, ..self }.with_events(events, ok)
     }
 
-    /// Adds the events of a mirror's feed to the deliveries, from now on. The owner counts the client as this member.
-    pub fn with_mirrored_events(
-        self,
-        recipient: &Recipient,
-        member: MemberId,
-        join: &Join,
-        ok: &JoinOk,
-    ) -> Self {
-        let newcomer = Box::new(Newcomer { id: member, count: ok.members });
-        let events = Events::new(&self.subscriber, recipient.waiter(), join.isolation)
-            .with_presence(Attendance::Relayed(Some(newcomer)), join.presence == Some(true));
-        self.with_events(events, ok)
+    /// Adds the events of holds to the subscription of a mirror, from now on.
+    pub fn forward_holds(&mut self) {
+        self.forwarded_holds.get_or_insert_with(|| self.subscriber.next_event(EventKind::Hold));
     }
 }

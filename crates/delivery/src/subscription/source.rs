@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use roomkeeper_host::{Owned, View, errors, read_in_time};
 use roomkeeper_protocol::{Error, ErrorCode, Push};
-use roomkeeper_room::{HoldId, RowsError, read};
-use roomkeeper_types::{Access, LifeId, RoomName};
+use roomkeeper_room::{HoldId, read};
+use roomkeeper_types::{Access, LifeId, Offset, RoomName};
 
-use super::Resources;
 use super::guard::Guard;
 use super::mirrored::{MirroredFeed, Page, Readiness};
+use super::{OpenHolds, Resources};
 use crate::fanout::{Batch, SharedPush, Waiter, to_protocol};
 use crate::mirror_wire::PageAsk;
 use crate::visibility::Anchors;
@@ -17,7 +17,7 @@ use crate::visibility::Anchors;
 /// Most items of a page of the log.
 pub(super) const PAGE_ITEMS: usize = 256;
 /// Size from which a page takes no further item or hold. A slow client has at most one page on its way.
-pub const PAGE_BYTES: usize = 128 << 10;
+pub(super) const PAGE_BYTES: usize = 128 << 10;
 
 /// Where a subscription's messages come from.
 pub enum Source {
@@ -50,29 +50,6 @@ impl Source {
             Self::Mirrored(followed) => followed.forget_page(),
             Self::Local(_) => {}
         }
-    }
-
-    /// Reads open holds of a life after `after`, and returns where to continue. `None`: the ownership is in doubt.
-    ///
-    /// # Errors
-    /// They cannot be read.
-    pub(crate) async fn holds(
-        &self,
-        node: &dyn Resources,
-        (room, life): (RoomName, LifeId),
-        after: HoldId,
-    ) -> Result<Option<(Vec<Push>, Option<HoldId>)>, Error> {
-        let Self::Local(owned) = self else { return Ok(Some((Vec::new(), None))) };
-        let view = owned.view();
-        let read = move || open_holds(&view, (&room, life), Some(after), PAGE_BYTES);
-        let read = tokio::select! {
-            read = read_in_time(node.reads(), None, node.command_timeout(), read) => read,
-            () = owned.lost() => return Ok(None),
-        };
-        if !owned.is_current() || read.as_ref().is_err_and(|error| error.code == ErrorCode::Timeout) {
-            return Ok(None);
-        }
-        read.map(Some)
     }
 
     /// Reads the batch's anchors, unless it has them. Returns whether it may still be handed out.
@@ -165,22 +142,29 @@ pub async fn page_for_mirror(
     Ok(guard.select(batch.clone(), name, batch.first()..=batch.last()))
 }
 
-/// Open holds of a life after `after`, as pushes, and where to continue. At least one, and then up to `max_bytes`.
+/// Reads open holds of a life after `after`, for a subscriber of a mirror: at least one, and then up to a page's size.
 ///
 /// # Errors
-/// The rows could not be read.
-pub fn open_holds(
-    view: &View,
-    (room, life): (&RoomName, LifeId),
+/// `unavailable` while the ownership is in doubt; they cannot be read.
+pub async fn open_holds(
+    node: &dyn Resources,
+    owned: &Owned,
+    (room, life): (RoomName, LifeId),
     after: Option<HoldId>,
-    max_bytes: usize,
-) -> Result<(Vec<Push>, Option<HoldId>), RowsError> {
-    let open = read::holds(view, life, after, max_bytes)?;
-    let last = open.last().map(|hold| hold.id);
-    let held = open.into_iter().map(|hold| Push::Held {
-        room: room.clone(),
-        items: hold.items.into_iter().map(to_protocol).collect(),
-        expires: hold.expires,
-    });
-    Ok((held.collect(), last))
+) -> Result<OpenHolds, Error> {
+    let view = owned.view();
+    let read = move || {
+        let open = read::holds(&view, life, after, PAGE_BYTES)?;
+        // A life that is over has no holds, and its feed is about to say so.
+        let next = read::life(&view, life)?.map_or(Offset(u64::MAX), |info| info.next);
+        let last = open.last().map(|hold| hold.id);
+        let held = open.into_iter().map(|hold| Push::Held {
+            room: room.clone(),
+            items: hold.items.into_iter().map(to_protocol).collect(),
+            expires: hold.expires,
+        });
+        Ok(OpenHolds { pushes: held.map(SharedPush::new).collect(), last, next })
+    };
+    let read = read_in_time(node.reads(), None, node.command_timeout(), read).await;
+    if owned.is_current() { read } else { Err(errors::no_owner()) }
 }

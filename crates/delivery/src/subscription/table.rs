@@ -108,7 +108,7 @@ impl Subscriptions {
     /// Plans a subscription's next turn by the result of this one. The caller removes a subscription that has ended.
     pub fn requeue(&mut self, id: SubscriptionId, turn: &Result<Turn, LogGap>) {
         match turn {
-            Ok(Turn::Push(_) | Turn::Page(..)) => self.due.push_back(id),
+            Ok(Turn::Push(_) | Turn::Page(..) | Turn::MissedHolds) => self.due.push_back(id),
             Ok(Turn::Suspended) => {
                 if self.suspended.is_empty() {
                     self.suspended_until = Instant::now() + SUSPENDED_CHECK;

@@ -20,7 +20,7 @@ use roomkeeper_client_node::{Scope, Setup};
 use roomkeeper_host::{Deadline, Owner, Route};
 use roomkeeper_identity::{Principal, forbidden};
 use roomkeeper_net::Connection;
-use roomkeeper_owner::{Call, CallError};
+use roomkeeper_owner::{Call, CallError, RoomHandle};
 use roomkeeper_protocol::{CloseCode, Codec, Error, ErrorCode, Limits};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
@@ -79,16 +79,18 @@ pub(crate) async fn room(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
         rooms.call(call, |here, _| async { Ok::<_, Error>(Ok(here)) }, |owner, _| async { Ok(Err(owner)) });
     let owner: Owner = match found.await {
         Ok(Ok(here)) => {
-            return Ok(accepting.serve(who, Scope::Bound { room, here: Some(here.into()) }, Purpose::Serve));
+            let route = Route::Owned(RoomHandle::from(here).owned().clone());
+            return Ok(accepting.serve(who, Scope::Room { room, route }, Purpose::Serve));
         }
         Ok(Err(owner)) => owner,
         Err(CallError::Misdirected(route)) => return Ok(misdirected(rooms.host().as_ref(), &route)),
         Err(CallError::Failed(failure)) => return Err(failure.error.into()),
     };
     let way = way_to(rooms, &owner, ask);
-    let hint = rooms.owner_hint(&room, &Route::Elsewhere(owner));
+    let route = Route::Elsewhere(owner);
+    let hint = rooms.owner_hint(&room, &route);
     Ok(match way {
-        Way::Proxy => accepting.serve(who, Scope::Bound { room, here: None }, Purpose::Serve),
+        Way::Proxy => accepting.serve(who, Scope::Room { room, route }, Purpose::Serve),
         Way::Frame => {
             edge.metrics.redirected(RedirectKind::Frame);
             accepting.serve(who, Scope::Multiplexed, Purpose::Redirect(hint))
@@ -155,7 +157,7 @@ impl Accepting {
         let kind = match (&purpose, &scope) {
             _ if ask.relayed => ConnectionKind::Relay,
             (Purpose::Serve, Scope::Multiplexed) => ConnectionKind::Session,
-            (Purpose::Serve, Scope::Bound { here: None, .. }) => ConnectionKind::Proxied,
+            (Purpose::Serve, Scope::Room { route: Route::Elsewhere(_), .. }) => ConnectionKind::Proxied,
             _ => ConnectionKind::Room,
         };
         let limits = edge.rooms.config().limits;

@@ -9,7 +9,7 @@ use roomkeeper_host::Route;
 use roomkeeper_owner::publish_of;
 use roomkeeper_protocol::{Command, Error, Hello, Publish, Push, Reply, RoomRef};
 use roomkeeper_relay::link::Lane;
-use roomkeeper_relay::{Channel, Listener, Protobuf};
+use roomkeeper_relay::{Channel, Listener};
 use roomkeeper_types::MessageId;
 use tokio::time::sleep;
 
@@ -22,7 +22,7 @@ struct Heard(Mutex<Vec<String>>);
 impl Listener for Heard {
     const LANE: Lane = Lane::Clients;
 
-    async fn push(&self, push: Push, _: Protobuf) {
+    fn push(&self, push: Push) {
         let Push::Moved(hint) = push else { panic!("{push:?}") };
         self.0.lock().push(format!("moved to {}", hint.node.map_or(0, |node| node.0)));
     }
@@ -55,7 +55,7 @@ impl Relay {
             let done = move |reply: Result<Reply, Error>| {
                 heard.0.lock().push(reply.err().map_or("ok", |error| error.code.name()).to_owned());
             };
-            self.channel.call(command, Box::new(done)).await;
+            self.channel.send(command, Box::new(done));
         }
         sleep(Duration::from_secs(2)).await;
         std::mem::take(&mut *self.heard.0.lock()).join(", ")

@@ -116,41 +116,39 @@ async fn owner_gets_only_the_time_left_of_a_relayed_publish() {
 #[tokio::test(start_paused = true)]
 async fn values_of_a_view_stay_in_order_when_a_slow_reader_watches_it_again() {
     const PAUSE: Duration = Duration::from_millis(500);
-    // A room socket's watch is relayed like that of an app's view.
-    for scope in [Scope::Multiplexed, Scope::Bound { room: "a".parse().unwrap(), here: None }] {
-        let (_cluster, owner, other) = two_nodes().await;
-        let mut publisher = owner.room("a").await;
-        publisher.publish(None, json!("first")).await;
-        let principal = Principal::unverified("ann".parse().unwrap());
-        let (connection, mut deliveries) = other.clients.connect(Setup { principal, peer: None, scope });
-        let (requests, received) = futures::channel::mpsc::unbounded();
-        tokio::spawn(connection.serve(received));
-        for id in 1..=2 {
-            let room = RoomRef { room: Some("a".parse().unwrap()), life: None };
-            let command = Command::Watch(Watch { room, view: SUMMARY_VIEW.into(), args: None });
-            let request = Ok(Request { id, command });
-            requests.unbounded_send(Ok(Received { request, bytes: 0, is_metered: true })).unwrap();
-            sleep(PAUSE).await;
-            publisher.publish(None, json!("next")).await;
-            sleep(PAUSE).await;
-        }
-        let mut heads = Vec::new();
-        while let Some(delivery) = deliveries.next().await {
-            let value = match delivery {
-                Delivery::Reply(_, reply, _) => match reply.unwrap() {
-                    Reply::Watch(ok) => ok.value,
-                    other => panic!("{other:?}"),
-                },
-                Delivery::Push(push) => match push.push() {
-                    Push::View(view) => view.value.clone().unwrap(),
-                    other => panic!("{other:?}"),
-                },
-                Delivery::Close(_, reason) => panic!("{reason}"),
-            };
-            heads.push(serde_json::from_slice::<Value>(&value).unwrap()["head"].take());
-        }
-        assert_eq!(heads, [2, 3, 4]);
+    let (_cluster, owner, other) = two_nodes().await;
+    let mut publisher = owner.room("a").await;
+    publisher.publish(None, json!("first")).await;
+    let principal = Principal::unverified("ann".parse().unwrap());
+    let (connection, mut deliveries) =
+        other.clients.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
+    let (requests, received) = futures::channel::mpsc::unbounded();
+    tokio::spawn(connection.serve(received));
+    for id in 1..=2 {
+        let room = RoomRef { room: Some("a".parse().unwrap()), life: None };
+        let command = Command::Watch(Watch { room, view: SUMMARY_VIEW.into(), args: None });
+        let request = Ok(Request { id, command });
+        requests.unbounded_send(Ok(Received { request, bytes: 0, is_metered: true })).unwrap();
+        sleep(PAUSE).await;
+        publisher.publish(None, json!("next")).await;
+        sleep(PAUSE).await;
     }
+    let mut heads = Vec::new();
+    while let Some(delivery) = deliveries.next().await {
+        let value = match delivery {
+            Delivery::Reply(_, reply, _) => match reply.unwrap() {
+                Reply::Watch(ok) => ok.value,
+                other => panic!("{other:?}"),
+            },
+            Delivery::Push(push) => match push.push() {
+                Push::View(view) => view.value.clone().unwrap(),
+                other => panic!("{other:?}"),
+            },
+            Delivery::Close(_, reason) => panic!("{reason}"),
+        };
+        heads.push(serde_json::from_slice::<Value>(&value).unwrap()["head"].take());
+    }
+    assert_eq!(heads, [2, 3, 4]);
 }
 
 /// Ann's connection, which has joined the room `a`.

@@ -3,11 +3,10 @@
 //! That node has the client. It authenticates and limits it, keeps copies of its publishes, and finds the next owner. This end only runs
 //! commands in their order, and pushes `moved` when it cannot go on with a room.
 //!
-//! - `room`: the task of one room. `publishes`: those without an outcome. `requests`: all other commands.
+//! - `room`: one room, and its publishes. `requests`: all other commands.
 //! - `replier`: the reply to one command. `output`: all that goes back, in order.
 
 mod output;
-mod publishes;
 mod replier;
 mod requests;
 mod room;
@@ -15,7 +14,6 @@ mod room;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,71 +21,42 @@ use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedSender};
 use futures::stream::BoxStream;
 use roomkeeper_auth::Identity;
-use roomkeeper_delivery::fanout::{Ready, SharedPush};
-use roomkeeper_delivery::views::{FirstValue, NextValue, ViewId, WatchGuard};
 use roomkeeper_delivery::watches::Watches;
-use roomkeeper_fair::Mutex;
+use roomkeeper_fair::{Actor, Mutex};
 use roomkeeper_identity::{HelloError, Principal};
 use roomkeeper_limits::units::{UNITS_MAX, units};
 use roomkeeper_protocol::{Codec, Command, Error, Frame, Hello, HelloOk, Push, Reply, ReplySize, Request};
-use roomkeeper_types::{LifeId, RoomName, ShardId};
+use roomkeeper_types::RoomName;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::handle::Respond;
 use crate::rooms::Rooms;
-use output::{Outgoing, Output};
+use output::Outgoing;
 use replier::Replier;
-use room::RoomTask;
+use room::ChannelRoom;
 
 /// How long a stopping node waits for the outcomes in flight.
 const LAST_OUTCOMES: Duration = Duration::from_secs(2);
 
-/// Turns an owner's reports into one user's summary. A channel needs that only for a room socket that another node proxies.
-pub trait SummaryLines: Send + Sync {
-    /// Shows the summary until the guard is dropped. `None`: its arguments are bad, and `first` got the error.
-    fn watch(&self, watch: SummaryWatch) -> Option<WatchGuard>;
-}
-
-/// The beginning of a summary's watch.
-pub struct SummaryWatch {
-    /// The room's shard.
-    pub shard: ShardId,
-    /// The summary, with its arguments.
-    pub view: Arc<ViewId>,
-    /// The first value must be of this life.
-    pub life: Option<LifeId>,
-    /// The watcher, whose token may change.
-    pub who: Arc<Mutex<Principal>>,
-    /// Called once.
-    pub first: FirstValue,
-    /// Called after `first`.
-    pub show: NextValue,
-}
-
 /// What the tasks of one channel share.
 struct Channel {
     rooms: Arc<Rooms>,
-    lines: Arc<dyn SummaryLines>,
     who: Arc<Mutex<Principal>>,
-    /// Whether the first `hello` has named an earlier connection.
-    is_resumed: AtomicBool,
-    /// The queue of each room's task. `units` bounds them together.
-    queues: Mutex<HashMap<RoomName, UnboundedSender<(Command, Replier)>>>,
+    /// `units` bounds their inputs together. A room locks this to end, so none runs under this lock.
+    actors: Mutex<HashMap<RoomName, Actor<ChannelRoom>>>,
     units: Arc<Semaphore>,
     /// Unbounded by type. `units` bounds the replies, and each room or reply adds only a few other entries.
     out: UnboundedSender<Outgoing>,
     watches: Watches,
-    ready: Arc<Ready>,
-    subscriptions: AtomicU64,
 }
 
-/// Ends a channel when it is dropped, also by a panic. The rooms' tasks still run what they have got.
+/// Ends a channel when it is dropped, also by a panic. The rooms still run what they have got.
 struct Closing(Arc<Channel>);
 
 impl Drop for Closing {
     fn drop(&mut self) {
-        self.0.queues.lock().clear();
+        self.0.actors.lock().clear();
         self.0.send(Outgoing::Close);
     }
 }
@@ -97,25 +66,20 @@ impl Rooms {
     pub fn serve_channel(
         self: &Arc<Self>,
         principal: Principal,
-        lines: Arc<dyn SummaryLines>,
         frames: BoxStream<'static, io::Result<Bytes>>,
     ) -> BoxStream<'static, Bytes> {
         self.limiter().queue_tasks(principal.identity().user());
         let (out, outgoing) = mpsc::unbounded();
         let channel = Arc::new(Channel {
             rooms: self.clone(),
-            lines,
             who: Arc::new(Mutex::new(principal)),
-            is_resumed: AtomicBool::new(false),
-            queues: Mutex::default(),
+            actors: Mutex::default(),
             units: Arc::new(Semaphore::new(UNITS_MAX as usize)),
             out,
             watches: Watches::default(),
-            ready: Arc::default(),
-            subscriptions: AtomicU64::new(0),
         });
         self.spawn_for_client(channel.clone().serve(frames));
-        Output::chunks(channel, outgoing)
+        channel.chunks(outgoing)
     }
 }
 
@@ -159,14 +123,7 @@ impl Channel {
                 replier.respond(greeted.clone());
                 greeted?;
             }
-            Command::Heartbeat(heartbeat) => {
-                replier.respond(Ok(Reply::Heartbeat));
-                for (room, seen) in heartbeat.rooms {
-                    if let Some(room) = room {
-                        self.send(Outgoing::Beat(room, Box::new(seen)));
-                    }
-                }
-            }
+            Command::Heartbeat(_) => replier.respond(Ok(Reply::Heartbeat)),
             command => match self.authorise(&command) {
                 Ok(room) => self.enqueue(room, command, replier),
                 Err(error) => replier.respond(Err(error)),
@@ -175,13 +132,11 @@ impl Channel {
         Ok(())
     }
 
-    /// The first `hello` names the device, and each later one vouches for new rights.
+    /// Each `hello` but the first vouches for new rights.
     fn greet(&self, hello: &Hello) -> Result<Reply, Error> {
         let node = self.rooms.host.identity();
         let greeted = self.who.lock().hello(hello, &self.rooms.access, node.node);
         greeted.map_err(|(HelloError::Refused(error) | HelloError::Invalid(error))| error)?;
-        self.is_resumed.fetch_or(hello.session.is_some(), Ordering::Relaxed);
-        self.send(Outgoing::Recheck);
         // The protocol requires these fields, and no node reads them.
         Ok(Reply::Hello(HelloOk {
             node: node.node,
@@ -207,13 +162,14 @@ impl Channel {
         command.room().cloned().ok_or_else(|| Error::bad_request("room: required on a channel"))
     }
 
-    /// Holds the lock, so that an idle task does not end with a command in its queue.
     fn enqueue(self: &Arc<Self>, room: RoomName, command: Command, replier: Replier) {
-        let mut queues = self.queues.lock();
-        let start = |room: &RoomName| RoomTask::spawn(self.clone(), room.clone());
-        if queues.entry(room).or_insert_with_key(start).unbounded_send((command, replier)).is_err() {
-            // The task has panicked, and the order of its publishes is lost.
-            self.send(Outgoing::Close);
+        let start = |room: &RoomName| ChannelRoom::start(self.clone(), room.clone());
+        let sent =
+            self.actors.lock().entry(room).or_insert_with_key(start).send(Box::new((command, replier)));
+        match sent {
+            Ok(sent) => sent.run(),
+            // The room has panicked, and the order of its publishes is lost.
+            Err(_) => self.send(Outgoing::Close),
         }
     }
 
@@ -222,7 +178,7 @@ impl Channel {
     }
 
     fn push(&self, push: Push) {
-        self.send(Outgoing::Push(SharedPush::new(push)));
+        self.send(Outgoing::Frame { frame: Codec::Proto.encode_push(&push), _units: None });
     }
 
     /// No effect once the output is dropped.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use roomkeeper_host::errors;
 use roomkeeper_host::metrics::{Asked, ServedBy};
+use roomkeeper_host::window::Pending;
 use roomkeeper_protocol::{Codec, CommandId, CommandKind, Error, Reply};
 use roomkeeper_telemetry::Trace;
 use tokio::sync::OwnedSemaphorePermit;
@@ -22,8 +23,6 @@ pub(super) struct Replier {
     pub(super) arrived: Instant,
     pub(super) trace: Trace,
     pub(super) served_by: ServedBy,
-    /// Takes effect with the reply, unless that is an error.
-    pub(super) on_success: Option<Box<Outgoing>>,
     /// `None` once it has answered.
     units: Option<OwnedSemaphorePermit>,
 }
@@ -38,16 +37,7 @@ impl Replier {
         let arrived = Instant::now();
         let is_publish = kind == Some(CommandKind::Publish);
         let trace = if is_publish { channel.rooms.tracer.begin(arrived, None) } else { Trace::default() };
-        Self {
-            channel,
-            id,
-            kind,
-            arrived,
-            trace,
-            served_by: ServedBy::Nobody,
-            on_success: None,
-            units: Some(units),
-        }
+        Self { channel, id, kind, arrived, trace, served_by: ServedBy::Nobody, units: Some(units) }
     }
 
     fn send(&mut self, reply: impl FnOnce() -> Result<Reply, Error>) {
@@ -61,9 +51,8 @@ impl Replier {
             self.served_by.note_in(&self.trace);
             self.trace.finish(error.map(|error| error.code.name()));
         }
-        let then = self.on_success.take().filter(|_| reply.is_ok());
         let frame = Codec::Proto.encode_reply(self.id, &reply);
-        self.channel.send(Outgoing::Reply { frame, then, _units: units });
+        self.channel.send(Outgoing::Frame { frame, _units: Some(units) });
     }
 }
 
@@ -72,6 +61,20 @@ impl Respond for Replier {
 
     fn respond(mut self, reply: Result<Reply, Error>) {
         self.send(|| reply);
+    }
+}
+
+impl Pending for Replier {
+    fn arrived(&self) -> Instant {
+        self.arrived
+    }
+
+    fn trace(&self) -> &Trace {
+        &self.trace
+    }
+
+    fn answer(self, reply: Result<Reply, Error>) {
+        self.respond(reply);
     }
 }
 

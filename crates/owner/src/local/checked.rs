@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
+use roomkeeper_host::window::Proposal;
 use roomkeeper_host::{Completion, errors};
 use roomkeeper_limits::Admitted;
 use roomkeeper_limits::customers::Reservation;
@@ -11,7 +12,7 @@ use roomkeeper_types::Via;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
-use super::{LocalRoom, Proposal};
+use super::LocalRoom;
 use crate::checks::{Job, Reply};
 
 /// The sender's side of a publish.

@@ -2,7 +2,6 @@
 
 use roomkeeper_auth::Identity;
 use roomkeeper_delivery::visibility::Reader;
-use roomkeeper_host::View;
 use roomkeeper_protocol::{Error, From, JoinOk};
 use roomkeeper_room::CursorId;
 use roomkeeper_types::{Access, Action, ConsumerId, LifeId, Offset};
@@ -14,10 +13,7 @@ use super::{LocalRoom, VisibleRoom};
 pub(crate) struct Start {
     /// The reply, without `members`.
     pub(crate) ok: JoinOk,
-    /// The last offset of a range.
-    pub(crate) to: Option<Offset>,
     pub(crate) room: VisibleRoom,
-    pub(crate) rows: View,
 }
 
 impl LocalRoom {
@@ -33,7 +29,7 @@ impl LocalRoom {
     ) -> Result<LifeId, Error> {
         let info = match from {
             // The client resumes, so it does not mean a new room.
-            From::Offset(from) | From::Range(from, _) if from > Offset::FIRST => self.info(life).await?,
+            From::Offset(from) if from > Offset::FIRST => self.info(life).await?,
             _ => self.open(identity, life).await?,
         };
         Ok(info.life)
@@ -80,6 +76,6 @@ impl LocalRoom {
             committed,
             unread: cursor.map(|cursor| cursor.unread),
         };
-        Ok(Start { ok, to: span.to, room, rows })
+        Ok(Start { ok, room })
     }
 }

@@ -59,7 +59,7 @@ pub(crate) use join::Start;
 pub use notifications::Notifications;
 pub use proofs::check_proofs_enabled;
 pub use proofs::{Proven, Wanted};
-pub use write::{Proposal, publish_of, unexpected};
+pub use write::{publish_of, unexpected};
 
 /// A room, existing or not, of a shard that this node owns. Each command checks whether it still does.
 ///

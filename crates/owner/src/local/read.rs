@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use roomkeeper_auth::Identity;
 use roomkeeper_delivery::fanout::{Counting, MemberId, to_protocol};
-use roomkeeper_delivery::subscription::open_holds;
 use roomkeeper_delivery::views::ViewId;
 use roomkeeper_delivery::visibility::{Anchors, Reader};
 use roomkeeper_host::{Owned, View, errors};
 use roomkeeper_limits::{REPLY_BYTES, item_size};
 use roomkeeper_protocol::{
-    Error, ErrorCode, From, History, HistoryOk, Isolation, Presence, PresenceOk, Push, Watch, WatchOk,
+    Error, ErrorCode, From, History, HistoryOk, Isolation, Presence, PresenceOk, Watch, WatchOk,
     decode_summary_args_json,
 };
 use roomkeeper_room::read;
@@ -91,7 +90,7 @@ impl LocalRoom {
             (None, _) => LIMIT_DEFAULT,
         } as usize;
         let to = span.to.unwrap_or(Offset::MAX);
-        let (room, isolation) = (self.name.clone(), history.isolation);
+        let isolation = history.isolation;
         let read = move || {
             let items = read::history(&view, info.life, span.from, to, limit, REPLY_BYTES)?;
             let next = items.last().map_or(span.from, |item| item.offset.next());
@@ -105,14 +104,10 @@ impl LocalRoom {
             let mut more_held = false;
             if sees_holds {
                 let bytes_left = REPLY_BYTES.saturating_sub(items.iter().map(item_size).sum());
-                let of = (&room, info.life);
-                let (open, last) = open_holds(&view, of, None, bytes_left)?;
-                for held in open {
-                    if let Push::Held { items: held, .. } = held {
-                        items.extend(held);
-                    }
-                }
-                more_held = last.is_some() && !open_holds(&view, of, last, 0)?.0.is_empty();
+                let open = read::holds(&view, info.life, None, bytes_left)?;
+                let last = open.last().map(|hold| hold.id);
+                items.extend(open.into_iter().flat_map(|hold| hold.items).map(to_protocol));
+                more_held = last.is_some() && !read::holds(&view, info.life, last, 0)?.is_empty();
             }
             Ok(HistoryOk { items, next, more_held })
         };

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use roomkeeper_auth::Identity;
+use roomkeeper_host::window::Proposal;
 use roomkeeper_host::{Completion, Sequence, SubmitError, errors};
 use roomkeeper_limits::Admitted;
 use roomkeeper_limits::customers::Reservation;
@@ -12,7 +13,6 @@ use roomkeeper_room::{
     Command, Hold as HoldEntry, NewMessage as NewEntry, Outcome, Payload, PayloadKind,
     Publish as PublishEntry, Refusal, RoomOptions,
 };
-use roomkeeper_telemetry::Trace;
 use roomkeeper_types::{LifeId, MessageId, Via};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -20,21 +20,6 @@ use tokio::time::Instant;
 use super::LocalRoom;
 use super::checked::Waiter;
 use super::limits::Charging;
-
-/// How a publish is proposed.
-#[derive(Clone)]
-pub struct Proposal {
-    /// When it reached this node.
-    pub arrived: Instant,
-    /// After this time the sender is told `timeout`.
-    pub deadline: Instant,
-    /// No publish is stored unless the earlier ones of its sequence are.
-    pub sequence: Sequence,
-    /// Records its stages.
-    pub trace: Trace,
-    /// Whether it follows its room from a former owner. That one may have stored it, so it is not admitted again.
-    pub is_resent: bool,
-}
 
 /// A publish of these JSON events.
 pub fn publish_of(events: impl IntoIterator<Item = (MessageId, Bytes)>, life: Option<LifeId>) -> Publish {

@@ -24,7 +24,6 @@ use roomkeeper_types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::stalls::Stalls;
 use super::window::{self, Window};
 use super::{CHECK_EVERY, LINK_PATH, LINK_WINDOW, Lane, PROTOCOL, coalesce, is_lost, silence};
 use crate::connect::{Connector, Destination};
@@ -38,7 +37,6 @@ const REDIAL_AFTER: Duration = Duration::from_millis(50);
 /// This node's links to other nodes.
 pub(crate) struct Links {
     pub(super) connector: Connector,
-    pub(super) stalls: Arc<Stalls>,
     links: Mutex<HashMap<(NodeId, Lane), SharedLink>>,
 }
 
@@ -63,7 +61,7 @@ enum Link {
 
 impl Links {
     pub(crate) fn new(connector: Connector) -> Self {
-        Self { connector, stalls: Arc::default(), links: Mutex::default() }
+        Self { connector, links: Mutex::default() }
     }
 
     /// A link to the node that is ready for a new stream.

@@ -8,7 +8,6 @@ mod coalesce;
 mod dial;
 pub mod frames;
 mod liveness;
-mod stalls;
 mod streams;
 mod window;
 

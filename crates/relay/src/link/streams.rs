@@ -3,11 +3,10 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
-use std::sync::Arc;
 use std::task::ready;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use h2::client::ResponseFuture;
@@ -18,15 +17,13 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
+use roomkeeper_fair::with_own_waker;
 use roomkeeper_identity::node_identity;
-use roomkeeper_sabotage::{self as sabotage, Bug};
 use tokio::time::timeout;
 
-use super::frames::{self, BATCH_BYTES};
-use super::stalls::Stalls;
-use super::{CHANNEL_PATH, Lane, Links};
+use super::{CHANNEL_PATH, Lane, Links, frames};
 use crate::connect::Destination;
-use crate::exchange::{Exchange, Listener, Queue};
+use crate::exchange::{Exchange, Listener};
 use crate::outcome::{RelayError, Relayed, ResponseBody, misdirected, unanswered, unsent};
 
 /// How long the owner has to read the last commands of a channel that was dropped.
@@ -138,29 +135,28 @@ pub(crate) async fn exchange_frames(
 pub(crate) struct ChannelStream {
     sending: SendStream<Bytes>,
     receiving: RecvStream,
-    stalls: Arc<Stalls>,
 }
 
 impl ChannelStream {
     pub(crate) async fn open(links: &Links, to: &Owner, behalf: &Behalf, lane: Lane) -> Relayed<Self> {
         let (sending, receiving) = open(links, to, CHANNEL_PATH, behalf, lane).await?;
-        Ok(Self { sending, receiving, stalls: links.stalls.clone() })
+        Ok(Self { sending, receiving })
     }
 
     /// Carries frames until either end closes the channel. Returning resets the stream, if it is still open.
-    pub(crate) async fn run<L: Listener>(self, exchange: &Exchange<L>, queue: Queue) -> io::Result<()> {
-        let Self { sending, receiving, stalls } = self;
+    pub(crate) async fn run(self, exchange: &Exchange, listener: &impl Listener) -> io::Result<()> {
+        let Self { sending, receiving } = self;
         let mut reading = pin!(async {
             let mut frames = frames::decode(chunks(receiving));
             while let Some(frame) = frames.next().await {
-                stalls.wait(exchange.receive(frame?)).await?;
+                exchange.receive(frame?, listener);
             }
             Ok(())
         });
         tokio::select! {
             biased;
-            written = write(sending, exchange, queue) => written.map_err(io::Error::other)?,
-            ended = &mut reading => return ended,
+            written = write(sending, exchange) => written.map_err(io::Error::other)?,
+            ended = with_own_waker(reading.as_mut()) => return ended,
         }
         // A reset would discard commands that are still on their way, such as a last read mark.
         timeout(CLOSE_TIMEOUT, reading).await?
@@ -168,26 +164,10 @@ impl ChannelStream {
 }
 
 /// Writes all commands that wait as one chunk, whenever the stream's window is open.
-async fn write<L: Listener>(
-    mut sending: SendStream<Bytes>,
-    exchange: &Exchange<L>,
-    mut queue: Queue,
-) -> Result<(), h2::Error> {
-    while let Some(first) = queue.next().await {
+async fn write(mut sending: SendStream<Bytes>, exchange: &Exchange) -> Result<(), h2::Error> {
+    while poll_fn(|context| exchange.poll_unwritten(context)).await {
         writable(&mut sending).await?;
-        let mut batch = BytesMut::new();
-        if sabotage::is(Bug::ChannelOutOfOrder)
-            && let Ok(second) = queue.try_recv()
-        {
-            frames::encode(&exchange.encode(second), &mut batch);
-        }
-        frames::encode(&exchange.encode(first), &mut batch);
-        while batch.len() < BATCH_BYTES
-            && let Ok(call) = queue.try_recv()
-        {
-            frames::encode(&exchange.encode(call), &mut batch);
-        }
-        sending.send_data(batch.freeze(), false)?;
+        sending.send_data(exchange.take_chunk(), false)?;
     }
     sending.send_data(Bytes::new(), true)
 }

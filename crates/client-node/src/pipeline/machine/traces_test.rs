@@ -2,6 +2,7 @@
 //! second owner.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use roomkeeper_host::errors::Outage;
 use roomkeeper_host::order::{Completed, Entered, Failed, Order, Ticket};
@@ -35,7 +36,7 @@ impl World {
 
     fn complete(&mut self, name: &str, error: Option<Error>) {
         let outcome = error.as_ref().map_or("ok", |error| error.code.name());
-        match self.order.complete(self.tickets[name], error.as_ref(), self.now) {
+        match self.order.complete(self.tickets[name], error.as_ref(), || self.now) {
             Completed::Ignored | Completed::Broken => {}
             Completed::Answered(name) => self.effects.push(format!("{name} {outcome}")),
             Completed::Fenced(name, others) => {
@@ -48,7 +49,7 @@ impl World {
     fn lose(&mut self, owner: OwnerState) {
         assert!(owner != OwnerState::Current || self.machine.has_failed(self.order.status()));
         self.owner += u32::from(owner == OwnerState::Gone);
-        for step in self.machine.on_loss(self.order.status(), owner, self.receiving, self.now) {
+        for step in self.machine.on_loss(self.order.status(), owner, self.receiving) {
             match step {
                 Step::Fail => {
                     let failed = self.order.give_up(self.now);
@@ -93,7 +94,7 @@ impl World {
             ("no", "owner") => {
                 let failed = self.order.fence(self.now);
                 self.fail(failed);
-                self.effects.extend(self.machine.on_no_owner(self.now).then(|| "moved".to_owned()));
+                self.effects.extend(self.machine.on_no_owner().then(|| "moved".to_owned()));
             }
             ("old", "join") => reopens = self.machine.on_join(window, self.begun),
             ("new", "join") => reopens = self.machine.on_join(window, self.now),
@@ -109,10 +110,10 @@ impl World {
     }
 }
 
-fn check(role: Role, receiving: Receiving, trace: &str) {
+fn check(receiving: Receiving, trace: &str) {
     let now = Instant::now();
     let mut world = World {
-        machine: Machine::new(role),
+        machine: Machine::default(),
         order: Order::default(),
         receiving,
         tickets: HashMap::new(),
@@ -131,7 +132,6 @@ fn check(role: Role, receiving: Receiving, trace: &str) {
 #[test]
 fn move_resends_in_order_and_ignores_the_former_owner() {
     check(
-        Role::Multiplexed,
         Receiving::Resumable,
         "publish a        -> send a@1
          publish b        -> send b@1
@@ -148,7 +148,6 @@ fn move_resends_in_order_and_ignores_the_former_owner() {
 #[test]
 fn next_owners_limit_is_no_definite_refusal() {
     check(
-        Role::Multiplexed,
         Receiving::Nothing,
         "publish a        -> send a@1
          owner gone       -> Unsubscribe, Abandon, ReopenAtOwner, send a@2
@@ -161,7 +160,6 @@ fn next_owners_limit_is_no_definite_refusal() {
 #[test]
 fn timeout_fences_until_a_join_that_knows_of_it() {
     check(
-        Role::Multiplexed,
         Receiving::Resumable,
         "publish a        -> send a@1
          publish b        -> send b@1
@@ -179,7 +177,6 @@ fn timeout_fences_until_a_join_that_knows_of_it() {
 #[test]
 fn unknown_outcome_fails_the_publishes_behind_it() {
     check(
-        Role::Multiplexed,
         Receiving::Nothing,
         "publish a        -> send a@1
          publish b        -> send b@1
@@ -191,7 +188,6 @@ fn unknown_outcome_fails_the_publishes_behind_it() {
 #[test]
 fn missing_owner_is_told_once_for_each_fence() {
     check(
-        Role::Multiplexed,
         Receiving::Nothing,
         "no owner         -> moved
          no owner         ->
@@ -201,29 +197,42 @@ fn missing_owner_is_told_once_for_each_fence() {
 }
 
 #[test]
-fn subscription_at_the_owner_ends_with_it() {
-    check(Role::Multiplexed, Receiving::Tied, "owner gone       -> Unsubscribe, NameNextOwner, Abandon");
+fn unanswered_watch_ends_with_its_owner() {
+    check(Receiving::Tied, "owner gone       -> Unsubscribe, NameNextOwner, Abandon");
 }
 
 #[test]
-fn bound_client_hears_of_one_move_and_stays_for_its_publishes() {
+fn publishes_follow_the_room_from_owner_to_owner() {
     check(
-        Role::Bound,
-        Receiving::Resumable,
+        Receiving::Nothing,
         "publish a        -> send a@1
-         owner gone       -> Unsubscribe, NameNextOwner, Abandon, ReopenAtOwner, send a@2
-         owner gone       -> Unsubscribe, Abandon, ReopenAtOwner, send a@3
-         no owner         -> a unavailable",
+         owner gone       -> Unsubscribe, Abandon, ReopenAtOwner, send a@2
+         publish b        -> send b@2
+         owner gone       -> Unsubscribe, Abandon, ReopenAtOwner, send a@3, send b@3
+         no owner         -> a unavailable, b unavailable, moved",
     );
 }
 
 #[test]
-fn outage_closes_a_bound_client_without_moved() {
+fn outcomes_that_return_together_end_at_the_first_open_one() {
     check(
-        Role::Bound,
-        Receiving::Tied,
+        Receiving::Resumable,
+        "publish a        -> send a@1
+         publish b        -> send b@1
+         publish c        -> send c@1
+         a@1 ok           -> a ok
+         b@1 unavailable  ->
+         c@1 ok           ->
+         owner gone       -> Resume, Abandon, ReopenAtOwner, send b@2, send c@2",
+    );
+}
+
+#[test]
+fn outage_is_told_before_moved() {
+    check(
+        Receiving::Resumable,
         "publish a        -> send a@1
          a@1 disk full    ->
-         owner fences     -> Unsubscribe, a unavailable, Abandon, ReopenAtOwner, Close",
+         owner fences     -> Unsubscribe, a unavailable, NameOwner, Abandon, ReopenAtOwner",
     );
 }

@@ -1,29 +1,30 @@
 //! The upstream of a room that another node owns.
 //!
 //! Each client has its own channel to each owner that it needs. The channel carries the client's commands in order, and brings back
-//! replies and views. It brings messages only to the reader of a range or of held messages.
+//! replies and views.
 
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use futures::future::{BoxFuture, OptionFuture};
-use roomkeeper_delivery::subscription::DeliveredFrom;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use roomkeeper_delivery::views::ViewId;
 use roomkeeper_host::metrics::ServedBy;
-use roomkeeper_host::{Deadline, Owner, errors};
+use roomkeeper_host::window::{InFlight, Proposal};
+use roomkeeper_host::{Deadline, Owner};
 use roomkeeper_limits::Pause;
-use roomkeeper_protocol::{Command, Error, ErrorCode, Join, Publish, Reply, RoomRef, Watch};
+use roomkeeper_protocol::{Command, Error, Publish, Reply, RoomRef, Watch};
 use roomkeeper_relay::Done;
 use roomkeeper_types::{LifeId, RoomName};
-use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::WaitForCancellationFutureOwned;
 
-use super::relays::{Relay, RelayState, RelayedRoom};
-use super::{Joining, Notice, Status, Unanswered, Upstream};
-use crate::client::{Attempt, Client, Outgoing, Responder};
-use crate::pipeline::window::InFlight;
+use super::relays::{Relay, RelayedRoom};
+use super::{Notice, Status, Unanswered, Upstream};
+use crate::client::{Attempt, Client, Responder};
+use crate::pipeline::publishes::Kept;
 
 /// The longest `timeout_ms` that a publish may have.
 const TIMEOUT_MS_MAX: u64 = 60_000;
@@ -35,15 +36,12 @@ pub(crate) struct LinkedUpstream {
     room: RoomName,
     owner: Owner,
     state: Arc<RelayedRoom>,
-    /// Cancelled when a mirror loses this owner, if the client's subscription ends with that.
-    messages_lost: Option<CancellationToken>,
-    /// Cancelled when the room has a newer owner, as this one may have died silently.
-    overtaken: CancellationToken,
+    /// Resolves when the room has a newer owner, as this one may have died silently.
+    overtaken: Pin<Box<WaitForCancellationFutureOwned>>,
     /// Shared with each `watch` of the client until the owner has answered it.
     asked_views: Arc<()>,
     /// Shared with each command of [`Upstream::execute`] until the owner has answered it.
     asked: Arc<()>,
-    lost: BoxFuture<'static, ()>,
     /// Known to be lost.
     is_over: bool,
 }
@@ -56,25 +54,18 @@ impl LinkedUpstream {
         owner: Owner,
     ) -> Box<dyn Upstream> {
         let state = relay.rooms.add(&room);
-        let overtaken = client.node.tenures.overtaken(owner.tenure());
+        let overtaken = Box::pin(client.node.tenures.overtaken(owner.tenure()).cancelled_owned());
         Box::new(Self {
-            lost: loss(state.clone(), overtaken.clone(), None),
             client,
             relay,
             room,
             owner,
             state,
-            messages_lost: None,
             overtaken,
             asked_views: Arc::default(),
             asked: Arc::default(),
             is_over: false,
         })
-    }
-
-    fn set_messages_lost(&mut self, messages_lost: Option<CancellationToken>) {
-        self.lost = loss(self.state.clone(), self.overtaken.clone(), messages_lost.clone());
-        self.messages_lost = messages_lost;
     }
 
     /// Sends a command. Waits while too many are waiting to be written. If the upstream is lost meanwhile, the command is
@@ -103,42 +94,19 @@ impl LinkedUpstream {
     }
 }
 
-/// Resolves at the first sign that the owner is lost.
-fn loss(
-    state: Arc<RelayedRoom>,
-    overtaken: CancellationToken,
-    messages_lost: Option<CancellationToken>,
-) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        tokio::select! {
-            // The owner says so, or its channel has ended.
-            () = state.lost() => {}
-            Some(()) = OptionFuture::from(messages_lost.as_ref().map(CancellationToken::cancelled)) => {}
-            () = overtaken.cancelled() => {}
-        }
-    })
-}
-
 impl Upstream for LinkedUpstream {
     fn owner(&self) -> ServedBy {
         ServedBy::Other(self.owner.node)
     }
 
     fn is_current(&self) -> bool {
-        !self.is_over
-            && !self.relay.is_gone()
-            && !matches!(*self.state.get(), RelayState::Moved(_))
-            && !self.messages_lost.as_ref().is_some_and(CancellationToken::is_cancelled)
+        !self.is_over && !self.state.is_lost()
     }
 
     fn status(&self) -> Status {
-        let hint = match &*self.state.get() {
-            RelayState::Moved(hint) if hint.node.is_some() => Some((**hint).clone()),
-            _ => None,
-        };
         Status {
             tenure: self.owner.tenure(),
-            hint,
+            hint: self.state.hint(),
             owes_reply: Arc::strong_count(&self.asked) > 1,
             owes_view: Arc::strong_count(&self.asked_views) > 1,
             pause: Pause::default(),
@@ -146,66 +114,31 @@ impl Upstream for LinkedUpstream {
     }
 
     fn poll_lost(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        self.is_over = self.is_over || self.lost.as_mut().poll(context).is_ready();
+        self.is_over = self.is_over
+            || self.state.poll_lost(context).is_ready()
+            || self.overtaken.poll_unpin(context).is_ready();
         if self.is_over { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    fn publish(&self, publish: Publish, answer: InFlight) -> BoxFuture<'static, ()> {
+    fn publish(
+        &self,
+        publish: Publish,
+        proposal: Proposal,
+        answer: InFlight<Kept>,
+    ) -> Option<BoxFuture<'static, ()>> {
         // The owner gets the time that is left, rounded up. Beyond the protocol's limit it uses its own `command_timeout`.
-        let left = answer.proposal.deadline.saturating_duration_since(Instant::now());
+        let left = proposal.deadline.saturating_duration_since(Instant::now());
         let timeout_ms =
             u64::try_from(left.as_nanos().div_ceil(1_000_000).max(1)).ok().filter(|ms| *ms <= TIMEOUT_MS_MAX);
         let publish = Publish { room: self.named(publish.room.life), timeout_ms, ..publish };
         let done: Done = Box::new(move |reply| answer.give(reply));
+        let command = Command::Publish(publish);
+        if self.relay.is_ready() {
+            self.relay.channel.send(command, done);
+            return None;
+        }
         let relay = self.relay.clone();
-        Box::pin(async move { relay.call(Command::Publish(publish), done).await })
-    }
-
-    /// The reply is passed on where it arrives, because pushes follow it there.
-    fn join<'a>(
-        &'a mut self,
-        join: &'a Join,
-        _: Option<DeliveredFrom>,
-        responder: Responder,
-    ) -> BoxFuture<'a, Joining<DeliveredFrom>> {
-        Box::pin(async move {
-            let (joined, outcome) = oneshot::channel();
-            let client = self.client.clone();
-            let rooms = self.relay.rooms.clone();
-            let done = move |reply: Result<Reply, Error>| {
-                let outcome = match reply {
-                    Ok(Reply::Join(ok)) => {
-                        rooms.set(&ok.room, RelayState::Joined);
-                        // Only messages of the new subscription follow the reply.
-                        client.send(Outgoing::Unsubscribe(ok.room.clone()));
-                        let delivered = DeliveredFrom { life: ok.life, from: ok.from };
-                        responder.answer(Ok(Reply::Join(ok)));
-                        Ok(delivered)
-                    }
-                    Ok(_) => Err((errors::mixed_up(), responder)),
-                    Err(error) => Err((error, responder)),
-                };
-                // If the receiver is dropped, the client is gone.
-                drop(joined.send(outcome));
-            };
-            self.relay.call(self.name(Command::Join(join.clone())), Box::new(done)).await;
-            match outcome.await {
-                Ok(Ok(joined)) => {
-                    self.set_messages_lost(None);
-                    Ok(Some(joined))
-                }
-                // The owner sent `moved` before its reply.
-                Ok(Err((error, responder))) if error.code == ErrorCode::Unavailable && !self.is_current() => {
-                    Err(responder)
-                }
-                Ok(Err((error, responder))) => {
-                    responder.answer(Err(error));
-                    Ok(None)
-                }
-                // The responder has answered as it was dropped.
-                Err(_) => Ok(None),
-            }
-        })
+        Some(Box::pin(async move { relay.call(command, done).await }))
     }
 
     fn watch(
@@ -264,30 +197,9 @@ impl Upstream for LinkedUpstream {
                     self.relay.channel.tell(Command::Unwatch(Watch { room: self.named(None), view, args }));
                 }
             }
-            Notice::Unsubscribed => {
-                self.set_messages_lost(None);
-                // The client must not get what is already on its way.
-                self.relay.rooms.set(&self.room, RelayState::Idle);
-                self.relay.leave(self.named(None));
-            }
-            Notice::Mirrored(messages_lost) => {
-                if matches!(*self.state.get(), RelayState::Joined) {
-                    self.tell(Notice::Unsubscribed);
-                }
-                self.set_messages_lost(messages_lost);
-            }
-            Notice::Reopened => self.relay.leave(self.named(None)),
+            Notice::Reopened => self.relay.channel.tell(Command::Leave(self.named(None))),
             Notice::Superseded => self.is_over = true,
-            Notice::Abandoned => {
-                self.set_messages_lost(None);
-                let was_joined = self.relay.rooms.remove(&self.room);
-                if was_joined && !self.relay.is_gone() {
-                    self.relay.leave(self.named(None));
-                }
-            }
-            Notice::Released => {
-                self.relay.rooms.remove(&self.room);
-            }
+            Notice::Abandoned => self.relay.rooms.remove(&self.room),
         }
     }
 }

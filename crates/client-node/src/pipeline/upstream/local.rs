@@ -5,17 +5,17 @@ use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
 use roomkeeper_delivery::fanout::SharedPush;
-use roomkeeper_delivery::subscription::DeliveredFrom;
-use roomkeeper_delivery::views::{ViewId, Viewer, WatchGuard};
+use roomkeeper_delivery::views::{ViewId, Viewer};
 use roomkeeper_host::Deadline;
 use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_host::window::{InFlight, Proposal};
 use roomkeeper_owner::RoomHandle;
-use roomkeeper_protocol::{Command, Error, Join, Publish, Watch};
+use roomkeeper_protocol::{Command, Error, Publish, Watch};
 
-use super::{Joining, Notice, Status, Unanswered, Upstream};
-use crate::client::{Attempt, Client, LineStart, NewValue, Responder};
+use super::{Notice, Status, Unanswered, Upstream};
+use crate::client::{Attempt, Client, NewValue, Responder};
 use crate::pipeline::first_value::first_value;
-use crate::pipeline::window::InFlight;
+use crate::pipeline::publishes::Kept;
 
 pub(crate) struct LocalUpstream {
     client: Arc<Client>,
@@ -64,37 +64,13 @@ impl Upstream for LocalUpstream {
         if self.is_over { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    fn publish(&self, publish: Publish, answer: InFlight) -> BoxFuture<'static, ()> {
-        let proposal = answer.proposal.clone();
-        self.room.publish(self.client.identity(), publish, proposal, |reply| answer.give(reply))
-    }
-
-    fn join<'a>(
-        &'a mut self,
-        join: &'a Join,
-        past: Option<DeliveredFrom>,
-        responder: Responder,
-    ) -> BoxFuture<'a, Joining<DeliveredFrom>> {
-        Box::pin(async move {
-            let client = &self.client;
-            match self
-                .room
-                .subscribe(&client.identity(), client.member(), join, &client.new_recipient())
-                .await
-            {
-                Ok(_) if !self.is_current() => Err(responder),
-                Ok((ok, subscription)) => {
-                    let delivered = DeliveredFrom { life: ok.life, from: ok.from };
-                    client.subscribe(responder, ok, subscription.with_past(past));
-                    Ok(Some(delivered))
-                }
-                Err(error) if self.room.has_moved(&error, true).await => Err(responder),
-                Err(error) => {
-                    responder.answer(Err(error));
-                    Ok(None)
-                }
-            }
-        })
+    fn publish(
+        &self,
+        publish: Publish,
+        proposal: Proposal,
+        answer: InFlight<Kept>,
+    ) -> Option<BoxFuture<'static, ()>> {
+        Some(self.room.publish(self.client.identity(), publish, proposal, |reply| answer.give(reply)))
     }
 
     fn watch(
@@ -106,27 +82,21 @@ impl Upstream for LocalUpstream {
     ) -> BoxFuture<'_, Unanswered> {
         Box::pin(async move {
             let client = self.client.clone();
-            let life = watch.room.life;
-            if let Err(error) = self.room.prepare_view(&client.identity(), &view, life).await {
+            if let Err(error) = self.room.prepare_view(&client.identity(), watch.room.life).await {
                 return self.fail_view(&view, error, responder).await;
             }
             let (first, outcome) = first_value(&client, &view, responder);
             let owned = self.room.owned().clone();
-            let guard = if view.is_summary() {
-                let start = LineStart { shard: owned.shard(), life, is_lazy: false };
-                Some(Box::new(client.watch_summary(&view, start, first, Some(owned))?) as WatchGuard)
-            } else {
-                let to = Arc::downgrade(&client);
-                let shown = view.clone();
-                let show = move |event: Arc<SharedPush>| {
-                    if let Some(client) = to.upgrade() {
-                        client.show(&shown, NewValue { event, owned: Some(owned.clone()) });
-                    }
-                };
-                let reader = client.current_reader(view.room.clone());
-                self.room.watch(view.clone(), Viewer { reader, first, show: Arc::new(show) })
+            let to = Arc::downgrade(&client);
+            let shown = view.clone();
+            let show = move |event: Arc<SharedPush>| {
+                if let Some(client) = to.upgrade() {
+                    client.show(&shown, NewValue { event, owned: Some(owned.clone()) });
+                }
             };
-            if let Some(guard) = guard {
+            let reader = client.current_reader(view.room.clone());
+            if let Some(guard) = self.room.watch(view.clone(), Viewer { reader, first, show: Arc::new(show) })
+            {
                 client.watches.hold(&view, guard);
             }
             // Dropped: the responder has answered.
@@ -153,13 +123,8 @@ impl Upstream for LocalUpstream {
     fn tell(&mut self, notice: Notice<'_>) {
         match notice {
             Notice::Superseded => self.is_over = true,
-            // Subscriptions and views end when the client drops them, and there is no second window.
-            Notice::Unwatched(_)
-            | Notice::Unsubscribed
-            | Notice::Mirrored(_)
-            | Notice::Reopened
-            | Notice::Abandoned
-            | Notice::Released => {}
+            // Views end when the client drops them, and there is no second window.
+            Notice::Unwatched(_) | Notice::Reopened | Notice::Abandoned => {}
         }
     }
 }

@@ -12,15 +12,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
-use roomkeeper_delivery::subscription::DeliveredFrom;
 use roomkeeper_delivery::views::ViewId;
 use roomkeeper_host::metrics::ServedBy;
+use roomkeeper_host::window::{InFlight, Proposal};
 use roomkeeper_host::{Deadline, Tenure};
 use roomkeeper_limits::Pause;
-use roomkeeper_protocol::{Command, Join, OwnerHint, Publish, Watch};
-use tokio_util::sync::CancellationToken;
+use roomkeeper_protocol::{Command, OwnerHint, Publish, Watch};
 
-use super::window::InFlight;
+use super::publishes::Kept;
 use crate::client::{Attempt, Responder};
 
 pub(super) use linked::LinkedUpstream;
@@ -29,9 +28,6 @@ pub(super) use relays::RelayPool;
 
 /// The responder of a command that the upstream could not serve, and that goes to the room's next owner.
 pub(super) type Unanswered = Option<Responder>;
-
-/// The result of a join. `None`: it was refused. The responder comes back unanswered if the owner is lost, so that the next one can be asked.
-pub(super) type Joining<T> = Result<Option<T>, Responder>;
 
 /// One client's ordered way to one ownership of a room.
 ///
@@ -50,16 +46,13 @@ pub(super) trait Upstream: Send {
     /// Ready once it is lost.
     fn poll_lost(&mut self, context: &mut Context<'_>) -> Poll<()>;
 
-    /// The owner admits or refuses the publish. Drop the future if the upstream is lost first.
-    fn publish(&self, publish: Publish, answer: InFlight) -> BoxFuture<'static, ()>;
-
-    /// Begins a subscription that ends with this upstream. `past` is where an earlier one of this connection began.
-    fn join<'a>(
-        &'a mut self,
-        join: &'a Join,
-        past: Option<DeliveredFrom>,
-        responder: Responder,
-    ) -> BoxFuture<'a, Joining<DeliveredFrom>>;
+    /// The owner admits or refuses the publish. Drop the future if the upstream is lost first. `None`: it has taken the publish.
+    fn publish(
+        &self,
+        publish: Publish,
+        proposal: Proposal,
+        answer: InFlight<Kept>,
+    ) -> Option<BoxFuture<'static, ()>>;
 
     /// `responder` gets the view's first value, and the others come as pushes.
     fn watch(
@@ -106,16 +99,10 @@ pub(super) struct Status {
 pub(super) enum Notice<'a> {
     /// These views have ended.
     Unwatched(&'a [Arc<ViewId>]),
-    /// The subscription has ended.
-    Unsubscribed,
-    /// A mirror serves the client's subscription, if it has one. The upstream is lost when the token is cancelled.
-    Mirrored(Option<CancellationToken>),
     /// The client's publishes begin anew. Another node that has refused one takes no more before this.
     Reopened,
     /// The room is served elsewhere, so the upstream counts as lost.
     Superseded,
-    /// The pipeline gives it up, with any subscription.
+    /// The pipeline gives it up.
     Abandoned,
-    /// An idle pipeline, which has no subscription, gives the upstream up.
-    Released,
 }

@@ -2,27 +2,27 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use futures::task::AtomicWaker;
+use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
 use roomkeeper_delivery::fanout::SharedPush;
 use roomkeeper_delivery::views::ViewId;
 use roomkeeper_host::Owner;
 use roomkeeper_host::metrics::RelayKind;
 use roomkeeper_identity::Hop;
-use roomkeeper_protocol::{Command, Hello, OwnerHint, Push, RoomRef, SignalPush, ViewPush};
+use roomkeeper_protocol::{Command, Hello, OwnerHint, Push, ViewPush};
 use roomkeeper_relay::link::Lane;
-use roomkeeper_relay::{Channel, Done, Listener, Protobuf, Relayed};
+use roomkeeper_relay::{Channel, Done, Listener, Relayed};
 use roomkeeper_types::{NodeId, RoomName};
-use tokio::sync::{Notify, OnceCell, Semaphore};
+use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
-use crate::client::{Client, NewValue, Outgoing};
+use crate::client::{Client, NewValue};
 
-/// Most pushes of an owner that wait for delivery to the client. Beyond that, the channel is not read.
-const PUSHES_MAX: usize = 64;
 /// How often a client's channels are checked. An unused one stays open for one to two of these periods.
 const UNUSED_CHECK: Duration = Duration::from_secs(10);
 
@@ -103,7 +103,7 @@ pub(crate) struct Relay {
     /// The last change of the client's rights that the owner knows of.
     vouched: AtomicU64,
     /// Held while the owner is told, so that it hears of changes in order.
-    vouching: tokio::sync::Mutex<()>,
+    vouching: Mutex<()>,
 }
 
 impl Relay {
@@ -111,18 +111,16 @@ impl Relay {
         // In this order: what changes in between is vouched for anew.
         let (changes, identity) = (client.changes(), client.identity());
         let behalf = Behalf::Of(identity.clone().without_end());
-        let rooms = Arc::new(RelayedRooms {
-            client: client.clone(),
-            rooms: Mutex::default(),
-            pushes: Arc::new(Semaphore::new(PUSHES_MAX)),
-        });
-        // The owner uses the same names for this client.
-        let user = Some(identity.user().clone());
-        let hello =
-            Hello { user, device: client.device(), session: client.resumed_connection(), ..Hello::default() };
+        let rooms =
+            Arc::new(RelayedRooms { client: client.clone(), rooms: Mutex::new(Some(HashMap::new())) });
+        let hello = Hello { user: Some(identity.user().clone()), ..Hello::default() };
         let peers = client.rooms.peers();
         let channel = Channel::open(peers, owner, behalf, hello, rooms.clone()).await?;
-        client.rooms.metrics().relayed(if client.is_bound { RelayKind::Room } else { RelayKind::Session });
+        client.rooms.metrics().relayed(if client.room_socket.is_some() {
+            RelayKind::Room
+        } else {
+            RelayKind::Session
+        });
         Ok(Arc::new(Self {
             client: client.clone(),
             node: owner.node,
@@ -130,33 +128,30 @@ impl Relay {
             rooms,
             asked: Arc::default(),
             vouched: AtomicU64::new(changes),
-            vouching: tokio::sync::Mutex::default(),
+            vouching: Mutex::default(),
         }))
     }
 
     /// Sends a command. `done` gets the reply, or `unavailable` if the channel ends first. Waits while too many are
     /// waiting to be written.
     pub(crate) async fn call(&self, command: Command, done: Done) {
-        self.keep_vouching().await;
-        self.channel.call(command, done).await;
+        self.channel.ready().await;
+        self.keep_vouching();
+        self.channel.send(command, done);
     }
 
-    /// Leaves a room after what was sent before. Does not wait.
-    pub(crate) fn leave(&self, room: RoomRef) {
-        self.channel.tell(Command::Leave(room));
+    /// Whether a command can go straight to the channel.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.is_vouched() && self.channel.is_ready()
     }
 
-    /// Whether the channel has ended.
-    pub(crate) fn is_gone(&self) -> bool {
-        self.channel.is_gone()
+    fn is_vouched(&self) -> bool {
+        self.vouched.load(Ordering::Acquire) == self.client.changes()
     }
 
     /// Tells the owner about changes of the client's rights before anything else is sent.
-    async fn keep_vouching(&self) {
-        if self.vouched.load(Ordering::Acquire) == self.client.changes() {
-            return;
-        }
-        let _turn = self.vouching.lock().await;
+    fn keep_vouching(&self) {
+        let _turn = self.vouching.lock();
         // In this order: what changes in between is vouched for anew.
         let changes = self.client.changes();
         if self.vouched.load(Ordering::Acquire) == changes {
@@ -165,133 +160,92 @@ impl Relay {
         let identity = self.client.identity();
         let hop = Hop { from: self.client.rooms.host().identity().node, to: self.node };
         let token = self.client.rooms.access().vouch_hello(hop, identity);
-        self.channel.call(Command::Hello(Hello { token, ..Hello::default() }), Box::new(drop)).await;
+        self.channel.tell(Command::Hello(Hello { token, ..Hello::default() }));
         self.vouched.store(changes, Ordering::Release);
     }
 }
 
-/// What an owner says about a client's subscription.
-#[derive(Debug, Clone, Default)]
-pub(crate) enum RelayState {
-    /// Not subscribed. Pushes that still arrive belong to an earlier subscription.
-    #[default]
-    Idle,
-    /// Subscribed, with everything coming over this channel.
-    Joined,
-    /// The node does not own the room.
-    Moved(Box<OwnerHint>),
-}
-
-/// The state of one upstream. A `watch` channel would be six times as large.
+/// What a channel knows of one upstream.
 #[derive(Default)]
 pub(crate) struct RelayedRoom {
-    state: Mutex<RelayState>,
-    is_removed: AtomicBool,
-    changed: Notify,
+    /// Set when the room has moved, or the channel no longer serves this upstream.
+    is_lost: AtomicBool,
+    /// What the node has said about the next owner.
+    hint: OnceLock<Box<OwnerHint>>,
+    pipeline: AtomicWaker,
 }
 
 impl RelayedRoom {
-    pub(crate) fn get(&self) -> MutexGuard<'_, RelayState> {
-        self.state.lock()
+    pub(crate) fn is_lost(&self) -> bool {
+        self.is_lost.load(Ordering::Acquire)
     }
 
-    /// Resolves when the room has moved, or the channel no longer serves this upstream. For one caller at a time.
-    pub(crate) async fn lost(&self) {
-        while !self.is_removed.load(Ordering::Acquire) && !matches!(*self.get(), RelayState::Moved(_)) {
-            self.changed.notified().await;
-        }
+    pub(crate) fn poll_lost(&self, context: &Context<'_>) -> Poll<()> {
+        self.pipeline.register(context.waker());
+        if self.is_lost() { Poll::Ready(()) } else { Poll::Pending }
     }
-}
 
-/// Tells the upstream when it is dropped.
-struct Registration(Arc<RelayedRoom>);
+    pub(crate) fn hint(&self) -> Option<OwnerHint> {
+        self.hint.get().map(|hint| (**hint).clone())
+    }
 
-impl Drop for Registration {
-    fn drop(&mut self) {
-        self.0.is_removed.store(true, Ordering::Release);
-        self.0.changed.notify_one();
+    fn lose(&self) {
+        self.is_lost.store(true, Ordering::Release);
+        self.pipeline.wake();
     }
 }
 
 /// The rooms that have an upstream over the channel.
 pub(crate) struct RelayedRooms {
     client: Arc<Client>,
-    rooms: Mutex<HashMap<RoomName, Registration>>,
-    pushes: Arc<Semaphore>,
+    /// `None` once the channel has ended.
+    rooms: Mutex<Option<HashMap<RoomName, Arc<RelayedRoom>>>>,
 }
 
 impl RelayedRooms {
     /// Adds a room's upstream, replacing an earlier one.
     pub(crate) fn add(&self, room: &RoomName) -> Arc<RelayedRoom> {
         let relayed = Arc::<RelayedRoom>::default();
-        self.rooms.lock().insert(room.clone(), Registration(relayed.clone()));
+        match &mut *self.rooms.lock() {
+            Some(rooms) => drop(rooms.insert(room.clone(), relayed.clone())),
+            None => relayed.lose(),
+        }
         relayed
     }
 
-    /// Tells the room's upstream, if there is one.
-    pub(crate) fn set(&self, room: &RoomName, state: RelayState) {
-        if let Some(Registration(relayed)) = self.rooms.lock().get(room) {
-            *relayed.get() = state;
-            relayed.changed.notify_one();
-        }
+    pub(crate) fn remove(&self, room: &RoomName) {
+        self.rooms.lock().as_mut().and_then(|rooms| rooms.remove(room));
     }
 
-    /// Removes a room's upstream. Returns whether the client was subscribed through it.
-    pub(crate) fn remove(&self, room: &RoomName) -> bool {
-        let state = self.rooms.lock().remove(room);
-        state.is_some_and(|state| matches!(*state.0.get(), RelayState::Joined))
-    }
-
-    /// Whether a push of the room is for the client.
-    fn takes(&self, room: &RoomName) -> bool {
-        self.rooms.lock().get(room).is_some_and(|state| matches!(*state.0.get(), RelayState::Joined))
+    fn get(&self, room: &RoomName) -> Option<Arc<RelayedRoom>> {
+        self.rooms.lock().as_ref()?.get(room).cloned()
     }
 }
 
 impl Listener for RelayedRooms {
     const LANE: Lane = Lane::Clients;
 
-    async fn push(&self, push: Push, encoded: Protobuf) {
-        if let Push::View(ViewPush { room, view, args, .. }) = &push {
+    fn push(&self, push: Push) {
+        match &push {
             // It takes the place of an older value, so that nothing has to wait.
-            if self.rooms.lock().contains_key(room) {
+            Push::View(ViewPush { room, view, args, .. }) if self.get(room).is_some() => {
                 let id = ViewId { room: room.clone(), view: view.clone(), args: args.clone() };
                 self.client.show(&Arc::new(id), NewValue { event: SharedPush::new(push), owned: None });
             }
-            return;
-        }
-        let room = match &push {
             Push::Moved(hint) => {
                 self.client.rooms.router().learn_hint(hint);
-                return self.set(&hint.room, RelayState::Moved(Box::new(hint.clone())));
-            }
-            Push::Deleted { room, life } => {
-                // Others hear of it over the node's mirror, after the last message.
-                if self.takes(room) {
-                    self.client.note_deleted(room, true);
-                    self.client.push(Push::Deleted { room: room.clone(), life: *life });
+                let Some(relayed) = self.get(&hint.room) else { return };
+                if hint.node.is_some() {
+                    relayed.hint.get_or_init(|| Box::new(hint.clone()));
                 }
-                return;
+                relayed.lose();
             }
-            Push::Messages { room, .. }
-            | Push::Sync { room, .. }
-            | Push::Signal(SignalPush { room, .. })
-            | Push::Held { room, .. }
-            | Push::RolledBack { room, .. } => room,
-            Push::Presence(presence) => &presence.room,
-            Push::Redirect(_) | Push::Resumed { .. } | Push::View(_) => return,
-        };
-        if !self.takes(room) {
-            return;
+            _ => {}
         }
-        // Never closed.
-        let Ok(permit) = self.pushes.clone().acquire_owned().await else { return };
-        let room = room.clone();
-        self.client.send(Outgoing::Relayed(room, SharedPush::relayed(push, encoded), permit));
     }
 
     fn end(&self) {
-        // Dropping the registrations tells the upstreams.
-        self.rooms.lock().clear();
+        let rooms = self.rooms.lock().take();
+        rooms.iter().flat_map(HashMap::values).for_each(|relayed| relayed.lose());
     }
 }
