@@ -16,10 +16,9 @@ use roomkeeper_identity::Principal;
 use roomkeeper_limits::{Charge, Peer};
 use roomkeeper_protocol::{CloseCode, CommandId, Error, ErrorCode, OwnerHint, Push, Reply};
 use roomkeeper_types::{LifeId, RoomName};
-use tokio::task::yield_now;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::pairing::Pairing;
+use super::pairing::{self, Pairing};
 use super::{Claim, Client, Outgoing, Scope, compact};
 use crate::node::ClientNode;
 
@@ -44,6 +43,8 @@ pub struct Deliveries {
     /// The charges of the last two pages of the log. A transport may have queued one, and wait with the other.
     unwritten: [Option<Box<Charge>>; 2],
     pairing: Pairing,
+    /// Set while a write waits for the other half of a pair.
+    write_by: Option<Instant>,
 }
 
 impl Deliveries {
@@ -64,6 +65,7 @@ impl Deliveries {
             rooms: HashMap::new(),
             unwritten: [None, None],
             pairing: Pairing::default(),
+            write_by: None,
         };
         // Boxed: it is passed through several async functions, and each would reserve room for it.
         (client, Box::new(deliveries))
@@ -73,6 +75,10 @@ impl Deliveries {
     pub async fn ready(&mut self) {
         // The transport has flushed.
         self.unwritten = [None, None];
+        self.changed().await;
+    }
+
+    async fn changed(&mut self) {
         tokio::select! {
             biased;
             received = self.queue.next(), if self.received.is_none() => self.received = received,
@@ -100,19 +106,27 @@ impl Deliveries {
         }
     }
 
-    /// As [`Deliveries::next`], but gives an ack and the sender's copy a chance to share a write.
+    /// As [`Deliveries::next`], but lets an ack and the sender's copy share a write.
     pub async fn next_of_write(&mut self) -> Option<Delivery> {
         loop {
-            match self.next().await {
-                // A client without rooms gets no copies.
-                Some(delivery) if self.rooms.is_empty() => return Some(delivery),
-                Some(delivery) => {
-                    self.pairing.add(&delivery, &self.client);
-                    return Some(delivery);
-                }
-                None if self.pairing.try_end_write() => return None,
-                None => yield_now().await,
+            if let Some(mut delivery) = self.next().await {
+                self.pairing.add(&mut delivery, &self.client);
+                return Some(delivery);
             }
+            let is_next = |room: &RoomName, offset| {
+                let subscription = self.rooms.get(room).and_then(|id| self.subscriptions.get_mut(*id));
+                subscription.is_some_and(|subscription| subscription.will_deliver(offset))
+            };
+            if self.pairing.lacks_half(&self.client, is_next) {
+                let until = *self.write_by.get_or_insert_with(|| Instant::now() + pairing::WAIT_MAX);
+                // Boxed, because an idle client's task is as large as its largest future.
+                if Instant::now() < until && Box::pin(timeout_at(until, self.changed())).await.is_ok() {
+                    continue;
+                }
+            }
+            self.pairing.end_write();
+            self.write_by = None;
+            return None;
         }
     }
 

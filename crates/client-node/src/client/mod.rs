@@ -105,6 +105,14 @@ pub struct Claim {
     is_long: bool,
     /// If so, its share of the node's budget for unread replies.
     charge: Option<Box<Charge>>,
+    echo: Option<Echo>,
+}
+
+/// Marks a publish to a room that the client has joined.
+struct Echo {
+    room: RoomName,
+    /// Shared with the client, which counts them.
+    _unacked: Arc<()>,
 }
 
 /// Where a publish goes, and its [cost](roomkeeper_fair::cost) there.
@@ -249,6 +257,8 @@ pub struct Client {
     out: UnboundedSender<Outgoing>,
     units: Arc<Semaphore>,
     publishes: PublishAllowance,
+    /// Shared with each [`Echo`].
+    echoes: Arc<()>,
     /// Its share of the queues for admission.
     pub(crate) reads: ReadShare,
     pub(crate) meter: Meter,
@@ -275,6 +285,7 @@ impl Client {
             last_mark: Mutex::new(None),
             stop: rooms.stop().child_token(),
             publishes: node.publishes.for_socket(),
+            echoes: Arc::default(),
             node,
             rooms,
             room_socket: match scope {
@@ -315,6 +326,11 @@ impl Client {
     #[must_use]
     pub fn is_in_background(&self) -> bool {
         self.is_in_background.load(Ordering::Relaxed)
+    }
+
+    /// Whether a publish to a joined room has yet to have its reply delivered.
+    fn awaits_acks(&self) -> bool {
+        Arc::strong_count(&self.echoes) > 1
     }
 
     /// The room of a room socket.

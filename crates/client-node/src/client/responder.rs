@@ -15,7 +15,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::outstanding::Retry;
-use super::{Claim, Client, Outgoing};
+use super::{Claim, Client, Echo, Outgoing};
 use crate::limits::CheckedUnits;
 
 /// Answers one command exactly once. If it is dropped, the answer is `unavailable`.
@@ -118,6 +118,11 @@ impl Responder {
     /// the cursor may be further on, by a commit that this client does not know of.
     pub(crate) fn note_commit(&mut self, room: RoomName, commit: &Commit) {
         self.credit = Some((room, Grant::Committed(commit.consumer.clone(), commit.offset)));
+    }
+
+    /// The client will also get this publish's messages, from its subscription to the room.
+    pub(crate) fn note_echo(&mut self, room: RoomName) {
+        self.claim.echo = Some(Echo { room, _unacked: self.client.echoes.clone() });
     }
 
     /// Notes which owner the command goes to.

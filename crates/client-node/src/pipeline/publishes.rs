@@ -46,6 +46,9 @@ impl Pipeline {
         if let Err(exceeded) = self.charge_sender(publish.messages.len()) {
             return responder.answer(Err(exceeded.into()));
         }
+        if self.followed().is_some() {
+            responder.note_echo(self.room.clone());
+        }
         publish.room.life = publish.room.life.or(self.life());
         let kept = Kept { responder, publish: publish.clone() };
         if let Some((proposal, answer)) = self.window.enter(kept, deadline.reply) {

@@ -91,6 +91,8 @@ struct Kept {
 pub enum Step {
     /// The batch that contains the position.
     Batch(Batch),
+    /// The same, and nothing follows it yet.
+    Newest(Batch),
     /// Messages that the feed no longer has: read the log from the position up to this offset, inclusive.
     Log(Offset),
     /// Nothing yet: it will be woken.
@@ -139,7 +141,12 @@ impl Feed {
         };
         let before = behind.checked_sub(1).and_then(|index| state.batches.get(index));
         if let Some(kept) = before.filter(|kept| position <= kept.batch.last()) {
-            return Step::Batch(kept.batch.clone());
+            let is_newest = !state.ended && kept.batch.last().next() >= state.next;
+            return if is_newest {
+                Step::Newest(kept.batch.clone())
+            } else {
+                Step::Batch(kept.batch.clone())
+            };
         }
         if state.ended {
             // Its rows are gone, so there is no log to read.

@@ -52,7 +52,7 @@ fn subscribe(hub: &Arc<Hub>) -> (Subscriber, Arc<Ready>, Arc<Waiter>) {
 
 fn batch_at(subscriber: &Subscriber, position: u64) -> Option<(u64, u64)> {
     match subscriber.at(Offset(position)) {
-        Step::Batch(batch) => Some((batch.first().get(), batch.last().get())),
+        Step::Batch(batch) | Step::Newest(batch) => Some((batch.first().get(), batch.last().get())),
         _ => None,
     }
 }
@@ -101,7 +101,9 @@ fn subscriber_in_the_middle_of_a_batch_gets_its_rest() {
     let hub = Hub::new();
     let (subscriber, ..) = subscribe(&hub);
     apply(&hub, vec![appended(LIFE, 5..=8, 10)]);
-    let Step::Batch(batch) = subscriber.at(Offset(7)) else { panic!("expected a batch") };
+    let (Step::Batch(batch) | Step::Newest(batch)) = subscriber.at(Offset(7)) else {
+        panic!("expected a batch")
+    };
     let part = Batch::of(batch.into_push(&room(), Offset(7), Offset(7))).unwrap();
     assert_eq!(part.items().iter().map(|item| item.offset).collect::<Vec<_>>(), [Offset(7)]);
 }
@@ -220,7 +222,7 @@ fn batch_is_encoded_once_for_all_subscribers_of_a_codec() {
     let (second, ..) = subscribe(&hub);
     apply(&hub, vec![appended(LIFE, 1..=2, 10)]);
     let [first, second] = [first, second].map(|subscriber| match subscriber.at(Offset(1)) {
-        Step::Batch(batch) => batch.into_push(&room(), Offset(1), Offset(2)),
+        Step::Batch(batch) | Step::Newest(batch) => batch.into_push(&room(), Offset(1), Offset(2)),
         _ => panic!("expected a batch"),
     });
     assert_eq!((first.encoded(|_| 1_u8), first.encoded(|_| "text")), (&1, &"text"));
@@ -295,7 +297,7 @@ fn subscriber_that_registers_amid_appends_misses_nothing() {
         let until = (start + 50).min(LAST + 1);
         while position < until {
             match subscriber.at(Offset(position)) {
-                Step::Batch(batch) => position = batch.last().get() + 1,
+                Step::Batch(batch) | Step::Newest(batch) => position = batch.last().get() + 1,
                 Step::Log(to) => {
                     assert!(
                         to.get() < rows_next.load(Ordering::Acquire),

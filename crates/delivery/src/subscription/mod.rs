@@ -59,6 +59,8 @@ pub struct Subscription {
     pub id: SubscriptionId,
     /// Whether it is queued for a turn.
     is_due: bool,
+    /// Whether its last turn has taken all that there was, so that it needs no further one before it is woken.
+    is_caught_up: bool,
     subscriber: Subscriber,
     waiter: Arc<Waiter>,
     source: Source,
@@ -162,6 +164,7 @@ impl Subscription {
         Self {
             id,
             is_due: false,
+            is_caught_up: false,
             subscriber,
             waiter,
             source,
@@ -262,6 +265,11 @@ impl Subscription {
         self.subscriber.room()
     }
 
+    /// Whether it has yet to deliver the item at this offset, and may do so as soon as that arrives.
+    pub fn will_deliver(&self, offset: Offset) -> bool {
+        !self.skips_items && self.position <= offset && self.until(offset) == offset
+    }
+
     /// Its registration with the feed.
     pub fn subscriber(&mut self) -> &mut Subscriber {
         &mut self.subscriber
@@ -288,6 +296,7 @@ impl Subscription {
     }
 
     async fn next_turn(&mut self, node: &dyn Resources) -> Result<Turn, LogGap> {
+        self.is_caught_up = false;
         if self.must_rejoin || self.subscriber.has_new_retention() {
             return Ok(Turn::Rejoin);
         }
@@ -334,20 +343,30 @@ impl Subscription {
         if let Some(push) = self.next_event() {
             return Ok(Turn::Push(push));
         }
+        if let Some(Step::Batch(batch) | Step::Newest(batch)) = &step
+            && !self.prepare(node, batch).await?
+        {
+            return Ok(Turn::Suspended);
+        }
         match step {
             None | Some(Step::Wait) => Ok(Turn::Wait),
             Some(Step::Ended) => Ok(Turn::Deleted),
             // The feed has yet to hear of a redaction, perhaps, that was acked before the join.
-            Some(Step::Batch(_))
+            Some(Step::Batch(_) | Step::Newest(_))
                 if self.position < self.at_join.end
                     && !self.subscriber.has_batches_until(self.at_join.end) =>
             {
                 Box::pin(self.page(node, Offset(self.at_join.end.get() - 1))).await
             }
-            Some(Step::Batch(batch)) => match self.prepare(node, &batch).await? {
-                true => Ok(Turn::Push(self.take(node, batch))),
-                false => Ok(Turn::Suspended),
-            },
+            Some(Step::Batch(batch)) => Ok(Turn::Push(self.take(node, batch))),
+            Some(Step::Newest(batch)) => {
+                let last = batch.last();
+                let push = self.take(node, batch);
+                let has_more =
+                    self.must_rejoin || self.to.is_some() || self.holds.is_some() || self.deferred.is_some();
+                self.is_caught_up = self.position > last && !has_more;
+                Ok(Turn::Push(push))
+            }
             Some(Step::Log(kept_to)) => Box::pin(self.page(node, kept_to)).await,
         }
     }
@@ -381,7 +400,7 @@ impl Subscription {
             // Wakes it for the page even without credit.
             self.waiter.taken();
             let page = match self.subscriber.at(wanted) {
-                Step::Batch(batch) => Page::Here(batch),
+                Step::Batch(batch) | Step::Newest(batch) => Page::Here(batch),
                 Step::Ended => Page::Gone,
                 Step::Wait | Step::Log(_) => {
                     let to = Offset(self.unchecked.end.get() - 1);

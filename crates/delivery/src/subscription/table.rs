@@ -107,7 +107,9 @@ impl Subscriptions {
 
     /// Plans a subscription's next turn by the result of this one. The caller removes a subscription that has ended.
     pub fn requeue(&mut self, id: SubscriptionId, turn: &Result<Turn, LogGap>) {
+        let subscription = self.all.get_mut(&id).expect("it has just had its turn");
         match turn {
+            Ok(Turn::Push(_)) if subscription.is_caught_up => subscription.is_due = false,
             Ok(Turn::Push(_) | Turn::Page(..) | Turn::MissedHolds) => self.due.push_back(id),
             Ok(Turn::Suspended) => {
                 if self.suspended.is_empty() {
@@ -116,7 +118,7 @@ impl Subscriptions {
                 self.suspended.push(id);
             }
             Ok(Turn::Wait | Turn::Ended | Turn::Deleted | Turn::Rejoin | Turn::Dropped) | Err(_) => {
-                self.get_mut(id).expect("it has just had its turn").is_due = false;
+                subscription.is_due = false;
             }
         }
     }

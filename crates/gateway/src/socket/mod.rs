@@ -12,6 +12,7 @@
 
 mod conn;
 pub(crate) mod handshake;
+mod input;
 mod output;
 mod reader;
 mod settled;

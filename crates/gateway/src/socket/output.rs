@@ -10,6 +10,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 
+use super::input::Input;
+
 /// A shorter payload costs less to copy than to list in a vectored write.
 const SHARED_BYTES_MIN: usize = 1 << 10;
 /// The queue is full with this many bytes, or with this many copied bytes at its end.
@@ -21,6 +23,7 @@ const SLICES_MAX: usize = 32;
 /// A stream with a queue before it. Each write is queued whole or not at all, so the frames of two writers never mix.
 pub(crate) struct Output<S> {
     stream: S,
+    input: Input,
     parts: VecDeque<Bytes>,
     parts_bytes: usize,
     /// Follows `parts`.
@@ -29,7 +32,13 @@ pub(crate) struct Output<S> {
 
 impl<S: AsyncWrite + Unpin> Output<S> {
     pub(super) fn new(stream: S) -> Self {
-        Self { stream, parts: VecDeque::new(), parts_bytes: 0, tail: BytesMut::new() }
+        Self {
+            stream,
+            input: Input::default(),
+            parts: VecDeque::new(),
+            parts_bytes: 0,
+            tail: BytesMut::new(),
+        }
     }
 
     pub(super) fn get_ref(&self) -> &S {
@@ -44,6 +53,9 @@ impl<S: AsyncWrite + Unpin> Output<S> {
     /// Queues a message as one unmasked frame.
     pub(super) fn push_frame(&mut self, kind: Data, payload: Bytes) {
         let header = FrameHeader { opcode: OpCode::Data(kind), ..FrameHeader::default() };
+        if self.tail.capacity() == 0 {
+            self.tail.reserve(SHARED_BYTES_MIN);
+        }
         header.format(payload.len() as u64, &mut (&mut self.tail).writer()).expect("memory takes any write");
         if payload.len() < SHARED_BYTES_MIN {
             self.tail.extend_from_slice(&payload);
@@ -64,6 +76,8 @@ impl<S: AsyncWrite + Unpin> Output<S> {
                 written => self.advance(written),
             }
         }
+        // An idle socket keeps no buffer.
+        self.tail = BytesMut::new();
         Poll::Ready(Ok(()))
     }
 
@@ -123,6 +137,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Output<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+        let Self { stream, input, .. } = &mut *self;
+        input.poll_read(stream, context, buffer)
     }
 }

@@ -16,8 +16,8 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::output::Output;
 
-/// Small, as most sockets are idle.
-const READ_BUFFER_BYTES: usize = 4 << 10;
+/// Small, as most sockets are idle. A busy one [reads ahead](super::input).
+const READ_BUFFER_BYTES: usize = 1 << 10;
 /// Pongs that wait for a client that does not read. Beyond this, only its latest ping is answered.
 const CONTROL_BYTES_MAX: usize = 16 << 10;
 
@@ -203,7 +203,7 @@ mod tests {
             let socket = Socket::new(stream, &frames[..early], 1 << 20).await;
             let held: Vec<_> = socket.take(1_000).map(Result::unwrap).collect().await;
             assert_eq!(held.len(), 1_000);
-            assert!(reads.get() < held.len() / 10, "{} reads", reads.get());
+            assert!(reads.get() < held.len() / 100, "{} reads", reads.get());
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Holds: messages without offsets until their sender confirms them, and what readers of either isolation see.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -194,10 +195,9 @@ async fn hold_by_rest_is_confirmed_and_rolled_back_at_every_node() {
     }
 }
 
-/// One that does not read while more happens than is kept for it: it is sent away, and gets what is open by joining
-/// again.
+/// One that does not read while more happens than is kept for it: it gets the difference to the rows.
 #[tokio::test(start_paused = true)]
-async fn reader_of_what_is_uncommitted_that_is_too_slow_is_sent_away_and_misses_nothing() {
+async fn reader_of_what_is_uncommitted_that_is_too_slow_still_learns_which_holds_are_open() {
     let (_cluster, owner, _other) = two_nodes().await;
     let mut slow: Client = owner.client("/v1/ws").await;
     slow.ok("join", json!({ "room": "a", "isolation": "uncommitted" })).await;
@@ -214,14 +214,21 @@ async fn reader_of_what_is_uncommitted_that_is_too_slow_is_sent_away_and_misses_
             writer.ok("rollback", json!({ "room": "a", "ids": [id] })).await;
         }
     }
-    loop {
+    let (last, last_ids) = held(1, 600_000);
+    writer.ok("publish", last).await;
+    open.extend(last_ids);
+    let mut known = BTreeSet::new();
+    let mut rollbacks = 0;
+    while known != open.iter().cloned().collect() {
         let push = slow.push().await.unwrap();
-        if push["moved"].is_object() {
-            break;
+        match push["rolled_back"]["ids"][0].as_str() {
+            Some(id) => {
+                assert!(known.remove(id));
+                rollbacks += 1;
+            }
+            None => assert!(known.insert(ids_of(&push, "held").remove(0))),
         }
     }
-    slow.ok("join", json!({ "room": "a", "isolation": "uncommitted" })).await;
-    for id in &open {
-        assert_eq!(ids_of(&slow.push().await.unwrap(), "held"), [id.as_str()]);
-    }
+    assert!(rollbacks < 380, "it was not too slow");
+    assert!(slow.rest_is_quiet().await);
 }

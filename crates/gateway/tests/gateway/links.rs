@@ -120,20 +120,18 @@ async fn links_outlast_the_channels_that_a_stopping_owner_closes() {
     assert_eq!(links(), before);
 }
 
-/// A client that reads held messages gets all messages over its own channel.
 #[tokio::test(start_paused = true)]
 async fn stalled_client_delays_no_other_and_misses_nothing() {
     const COUNT: usize = 400;
     let (_cluster, owner, relay) = two_nodes().await;
-    let whole = json!({ "isolation": "uncommitted" });
-    let (mut stalled, _) = Way::FarSession.join((&owner, &relay), "a", "ann", whole.clone()).await;
-    let (mut quick, _) = Way::FarSession.join((&owner, &relay), "a", "bob", whole).await;
-    let sent = || owner.scrape().value("messages_delivered_total");
+    let (mut stalled, _) = Way::FarSession.join((&owner, &relay), "a", "ann", json!({})).await;
+    let (mut quick, _) = Way::FarSession.join((&owner, &relay), "a", "bob", json!({})).await;
+    let sent = || relay.scrape().value("messages_delivered_total");
     for offset in 1..=COUNT as u64 {
         assert_eq!(quick.publish(Some("a"), json!("x".repeat(60_000))).await, offset);
         assert_eq!(quick.offsets(1).await, [offset]);
     }
-    assert!(sent() < 2.0 * COUNT as f64, "the owner has held messages back");
+    assert!(sent() < 2.0 * COUNT as f64, "its node has held messages back");
     assert!(stalled.offsets(COUNT).await.into_iter().eq(1..=COUNT as u64));
 }
 

@@ -263,15 +263,47 @@ async fn inbox_line_ends_with_moved_if_no_owner_comes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reader_of_a_range_or_of_held_messages_is_told_to_join_again() {
-    for join in [
-        json!({ "room": "a", "from": { "range": [1, 9] } }),
-        json!({ "room": "a", "isolation": "uncommitted" }),
-    ] {
-        let (cluster, [first, second, _]) = nodes().await;
-        let mut ann = socket(&first, "ann").await;
-        ann.ok("join", join).await;
-        cluster.set_owner(cluster.shard_of("a"), Some(second.id()));
-        assert_eq!(ann.push().await.unwrap()["moved"]["node"], 2);
+async fn range_continues_under_the_next_owner_and_ends_for_its_reader_alone() {
+    let (cluster, [first, second, _]) = nodes().await;
+    let shard = cluster.shard_of("a");
+    let mut ann = socket(&first, "ann").await;
+    ann.ok("join", json!({ "room": "a", "from": { "range": [1, 2] } })).await;
+    let mut bob = socket(&first, "bob").await;
+    bob.ok("join", json!({ "room": "a" })).await;
+    cluster.set_owner(shard, None);
+    (1..=3).for_each(|n| cluster.append(shard, "a", json!(n)));
+    cluster.set_owner(shard, Some(second.id()));
+    ann.resumed("a").await;
+    assert_eq!(ann.offsets(2).await, [1, 2]);
+    assert!(ann.is_quiet_for(QUIET).await);
+    bob.resumed("a").await;
+    assert_eq!(bob.offsets(3).await, [1, 2, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_of_held_messages_hears_once_what_became_of_each_hold_during_the_pause() {
+    let (cluster, [first, second, _]) = nodes().await;
+    let mut bob = socket(&second, "bob").await;
+    let hold = |id: &str| json!({ "room": "a", "hold_ms": 600_000, "messages": [{ "id": id, "data": 1 }] });
+    let [open, confirmed, dropped, new, unheard] = [(); 5].map(|()| uuid());
+    let mut ann = socket(&first, "ann").await;
+    ann.ok("join", json!({ "room": "a", "isolation": "uncommitted" })).await;
+    for id in [&open, &confirmed, &dropped] {
+        bob.ok("publish", hold(id)).await;
+        assert_eq!(ann.push().await.unwrap()["held"]["items"][0]["id"], *id);
     }
+    let gate = cut_off(&cluster, &second).await;
+    bob.ok("publish", hold(&new)).await;
+    bob.ok("publish", hold(&unheard)).await;
+    for (command, id) in [("confirm", &confirmed), ("rollback", &dropped), ("rollback", &unheard)] {
+        bob.ok(command, json!({ "room": "a", "ids": [id] })).await;
+    }
+    gate.there.let_go();
+    ann.resumed("a").await;
+    assert_eq!(ann.push().await.unwrap()["held"]["items"][0]["id"], new);
+    assert_eq!(ann.messages(1).await[0]["id"], confirmed);
+    assert_eq!(ann.push().await.unwrap()["rolled_back"]["ids"], json!([dropped]));
+    bob.ok("rollback", json!({ "room": "a", "ids": [open] })).await;
+    assert_eq!(ann.push().await.unwrap()["rolled_back"]["ids"], json!([open]));
+    assert!(ann.is_quiet_for(QUIET).await);
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use roomkeeper_client_node::{ClientNode, Deliveries, Delivery, Received, Scope, Setup};
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{
@@ -158,7 +158,7 @@ struct Sender {
 }
 
 impl Sender {
-    async fn at(node: &Served) -> Self {
+    async fn at(node: &Served, join: Value) -> Self {
         let principal = Principal::unverified("ann".parse().unwrap());
         let (connection, deliveries) =
             node.clients.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
@@ -167,7 +167,7 @@ impl Sender {
             received.map(|request| Received { request: Ok(request), bytes: 0, is_metered: true }).map(Ok);
         tokio::spawn(connection.serve(received));
         let mut sender = Self { requests, deliveries };
-        sender.send(json!({ "id": 1, "join": { "room": "a" } }));
+        sender.send(json!({ "id": 1, "join": join }));
         while !sender.write().await.contains(&"reply") {}
         sender
     }
@@ -180,13 +180,6 @@ impl Sender {
 
     fn publish(&self, room: &str) {
         self.send(json!({ "id": 2, "publish": { "room": room, "messages": [{ "id": uuid(), "data": 1 }] } }));
-    }
-
-    /// The next write, which begins while the connection's task has yet to answer a heartbeat.
-    async fn write_beside_a_heartbeat(&mut self) -> Vec<&'static str> {
-        sleep(Duration::from_secs(1)).await;
-        self.send(json!({ "id": 3, "heartbeat": { "rooms": {} } }));
-        self.write().await
     }
 
     /// The replies and messages of the next write that has any, sorted.
@@ -210,16 +203,35 @@ impl Sender {
 }
 
 #[tokio::test(start_paused = true)]
-async fn write_of_only_an_ack_or_the_senders_copy_takes_what_other_tasks_are_about_to_deliver() {
-    let (_cluster, owner, _other) = two_nodes().await;
-    let mut sender = Sender::at(&owner).await;
-    let mut second_device = owner.client("/v1/ws?user=ann").await;
-    let mut bob = owner.client("/v1/ws?user=bob").await;
+async fn ack_and_the_senders_copy_share_a_write() {
+    let (_cluster, owner, other) = two_nodes().await;
+    for node in [&owner, &other] {
+        let mut sender = Sender::at(node, json!({ "room": "a" })).await;
+        for _ in 0..10 {
+            sender.publish("a");
+            assert_eq!(sender.write().await, ["messages", "reply"]);
+        }
+    }
+}
 
-    sender.publish("b");
-    assert_eq!(sender.write_beside_a_heartbeat().await, ["reply", "reply"]);
-    second_device.publish(Some("a"), json!(1)).await;
-    assert_eq!(sender.write_beside_a_heartbeat().await, ["messages", "reply"]);
-    bob.publish(Some("a"), json!(2)).await;
-    assert_eq!(sender.write_beside_a_heartbeat().await, ["messages"]);
+#[tokio::test(start_paused = true)]
+async fn write_waits_for_no_half_that_will_not_come() {
+    let (_cluster, owner, _other) = two_nodes().await;
+    let joins = [
+        json!({ "room": "b" }),
+        json!({ "room": "a", "credit": 0 }),
+        json!({ "room": "a", "skip_items": true }),
+    ];
+    for join in joins {
+        let mut sender = Sender::at(&owner, join.clone()).await;
+        sender.publish("a");
+        while !matches!(sender.deliveries.next_of_write().await, Some(Delivery::Reply(..))) {
+            sender.deliveries.ready().await;
+        }
+        assert!(matches!(sender.deliveries.next_of_write().now_or_never(), Some(None)), "{join}");
+    }
+    let mut first_device = Sender::at(&owner, json!({ "room": "a" })).await;
+    owner.client("/v1/ws?user=ann").await.publish(Some("a"), json!(1)).await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(first_device.write().now_or_never().unwrap(), ["messages"]);
 }
