@@ -191,8 +191,8 @@ impl Responder {
             self.served_by.note_in(&self.trace);
             self.trace.finish(result.as_ref().err().map(|error| error.code.name()));
         }
-        if let (Ok(Reply::Create(_)), Some(socket)) = (&result, &self.client.room_socket) {
-            socket.note_creation();
+        if let Some(socket) = &self.client.room_socket {
+            socket.note_reply(self.kind, &result);
         }
         // A signal without an id gets no reply, even if it fails.
         if self.id == 0 && self.kind == Some(CommandKind::Signal) {

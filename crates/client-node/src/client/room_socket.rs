@@ -1,14 +1,15 @@
 //! What sets a room socket apart from other connections: it has a default room, and it ends after its first `moved`.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt;
 use roomkeeper_delivery::fanout::SharedPush;
 use roomkeeper_host::Route;
+use roomkeeper_host::errors::Outage;
 use roomkeeper_host::router::SETTLE_TIMEOUT;
-use roomkeeper_protocol::Push;
+use roomkeeper_protocol::{CloseCode, CommandKind, Error, Push, Reply};
 use roomkeeper_types::RoomName;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -24,13 +25,21 @@ pub(crate) struct RoomSocket {
     is_leaving: AtomicBool,
     /// Whether it has got `moved`.
     is_told: AtomicBool,
+    /// What has refused its publishes. It then gets no `moved`, which its client would report instead.
+    outage: OnceLock<Outage>,
     /// Notified when the client begins to leave, or its room may have another shard.
     changed: Notify,
 }
 
 impl RoomSocket {
     pub(super) fn new(room: RoomName) -> Self {
-        Self { room, is_leaving: false.into(), is_told: false.into(), changed: Notify::new() }
+        Self {
+            room,
+            is_leaving: false.into(),
+            is_told: false.into(),
+            outage: OnceLock::new(),
+            changed: Notify::new(),
+        }
     }
 
     pub(crate) fn is_leaving(&self) -> bool {
@@ -40,7 +49,7 @@ impl RoomSocket {
     /// The push, if the client gets it. A room socket is never resumed, because its client wants to be at the owner.
     pub(super) fn pass(&self, push: Arc<SharedPush>) -> Option<Arc<SharedPush>> {
         let passes = match push.push() {
-            Push::Moved(_) => !self.is_told.swap(true, Ordering::AcqRel),
+            Push::Moved(_) => !self.is_told.swap(true, Ordering::AcqRel) && self.outage.get().is_none(),
             Push::Resumed { .. } => false,
             _ => return (!self.is_leaving()).then_some(push),
         };
@@ -49,9 +58,28 @@ impl RoomSocket {
         passes.then_some(push)
     }
 
-    /// A `create` may have placed the room in another shard.
-    pub(super) fn note_creation(&self) {
-        self.changed.notify_one();
+    /// Follows the replies to the client's commands.
+    pub(super) fn note_reply(&self, kind: Option<CommandKind>, reply: &Result<Reply, Error>) {
+        match reply {
+            // It may have placed the room in another shard.
+            Ok(Reply::Create(_)) => self.changed.notify_one(),
+            Err(error) if let (Some(CommandKind::Publish), Some(outage)) = (kind, Outage::of(error)) => {
+                self.outage.get_or_init(|| outage);
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+
+    /// Closes the socket after the last reply.
+    pub(crate) async fn close(&self, client: &Client) {
+        // Its publishes follow the room, however long that takes.
+        client.all_answered().await;
+        match self.outage.get() {
+            Some(outage) => client.close_with(CloseCode::Moved, outage.error().message),
+            None => {
+                client.close_with(CloseCode::Moved, "the room has another owner, or must be joined again")
+            }
+        }
     }
 
     /// Resolves when the client must not send further commands. `route` is the room's at the time of the handshake.

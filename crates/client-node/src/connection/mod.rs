@@ -198,9 +198,10 @@ fn dispatch(
 
 /// Ends a connection that takes no more commands.
 async fn finish(client: &Client, pipelines: Multiplexer) {
-    // Only a room socket whose room has moved has not stopped yet. Its publishes follow the room, however long that takes.
-    if client.stop.run_until_cancelled(client.all_answered()).await.is_some() {
-        client.end(CloseCode::Moved, "the room has another owner, or must be joined again");
+    if let Some(socket) = &client.room_socket
+        && client.stop.run_until_cancelled(socket.close(client)).await.is_some()
+    {
+        return;
     }
     pipelines.finish().await;
 }

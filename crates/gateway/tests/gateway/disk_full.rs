@@ -34,7 +34,8 @@ async fn every_publish_in_flight_names_the_full_disk_and_succeeds_later() {
 
         cluster.set_log(shard, Log::Works);
         if matches!(way, Way::Room | Way::ProxiedRoom) {
-            let (_, _, ended) = socket.rest().await;
+            let (pushes, _, ended) = socket.rest().await;
+            assert!(pushes.iter().all(|push| push.get("moved").is_none()), "{pushes:?}");
             assert_eq!(ended.0, Some(4300));
             socket = way.open(&owner, &other, "a", "ann").await;
         } else {
