@@ -90,9 +90,12 @@ impl Multiplexer {
         let now = responder.taken();
         let is_paused = self.checked.as_ref().is_some_and(|checked| checked.is_paused(room, now));
         if is_paused || self.client.rooms.checks().covers(room) {
-            let units = self.checked.get_or_insert_default().admit(room, responder.units(), now)?;
+            // A room socket has no other room that this could hold up, so its own units are enough.
+            if self.client.room_socket.is_none() {
+                let units = self.checked.get_or_insert_default().admit(room, responder.units(), now)?;
+                responder.checked = Some(Box::new(units));
+            }
             responder.leave_backlog();
-            responder.checked = Some(Box::new(units));
         }
         Ok(())
     }

@@ -47,7 +47,7 @@ label! {
     pub RelayKind, "kind" {
         /// A plain HTTP request.
         Http = "http",
-        /// A bound client's channel.
+        /// A room socket's channel.
         Room = "room",
         /// A multiplexed client's channel to one owner.
         Session = "session",
