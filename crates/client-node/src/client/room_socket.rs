@@ -53,9 +53,14 @@ impl RoomSocket {
             Push::Resumed { .. } => false,
             _ => return (!self.is_leaving()).then_some(push),
         };
+        self.send_away();
+        passes.then_some(push)
+    }
+
+    /// The client gets `moved`, unless it has already.
+    pub(crate) fn send_away(&self) {
         self.is_leaving.store(true, Ordering::Release);
         self.changed.notify_one();
-        passes.then_some(push)
     }
 
     /// Follows the replies to the client's commands.
@@ -91,21 +96,21 @@ impl RoomSocket {
                 client.node.tenures.overtaken(tenure).cancelled_owned().boxed()
             }
         };
-        let stale = loop {
+        loop {
             tokio::select! {
-                () = &mut ownership_ended => break Some(tenure),
+                () = &mut ownership_ended => break,
                 () = self.changed.notified() => {}
             }
             // Boxed, because an idle client's task is as large as its largest future.
             if self.is_leaving()
                 || Box::pin(client.rooms.router().find(&self.room)).await.shard != tenure.shard
             {
-                break None;
+                break;
             }
-        };
+        }
         self.is_leaving.store(true, Ordering::Release);
         if !self.is_told.load(Ordering::Acquire) {
-            let finding = client.rooms.find_owner(&self.room, stale, Instant::now() + SETTLE_TIMEOUT);
+            let finding = client.rooms.find_owner(&self.room, Some(tenure), Instant::now() + SETTLE_TIMEOUT);
             client.push(Push::Moved(Box::pin(finding).await));
         }
         sleep(LINGER).await;

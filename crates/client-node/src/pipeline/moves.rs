@@ -154,6 +154,9 @@ impl Pipeline {
             // The next command finds the next owner.
             return upstream.tell(Notice::Abandoned);
         }
+        if let Some(socket) = self.client.room_socket.as_ref().filter(|_| !upstream.is_current()) {
+            socket.send_away();
+        }
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         match Machine::before_loss(self.window.status(), owner_state(&*upstream)) {
             Wait::EndOfOwnership => drop(timeout(OWNERSHIP_ENDS, upstream.lost()).await),
