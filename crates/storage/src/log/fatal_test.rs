@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_types::{LogIndex, ReplicaId};
@@ -22,12 +24,14 @@ fn eio() -> io::Error {
 /// A disk whose sync number `left + 1` fails: its write was made, as with a real one.
 struct Failing<T> {
     inner: T,
-    left: usize,
+    left: AtomicUsize,
 }
 
 impl<T> Failing<T> {
-    fn count_down(&mut self) -> io::Result<()> {
-        self.left = self.left.checked_sub(1).ok_or_else(eio)?;
+    fn count_down(&self) -> io::Result<()> {
+        self.left
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
+            .map_err(|_| eio())?;
         Ok(())
     }
 }
@@ -43,9 +47,13 @@ impl Disk for Failing<RocksDisk> {
 }
 
 impl MarkDisk for Failing<MarkFile> {
-    fn write(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
-        self.count_down()?;
+    fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
         self.inner.write(at, bytes)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.count_down()?;
+        self.inner.sync()
     }
 }
 
@@ -54,8 +62,9 @@ fn failing(dir: &Path, log_syncs: usize, mark_syncs: usize) -> LogEngine {
     let options = LogOptions::default();
     let db = Arc::new(disk::open(&dir.join("db"), &options).unwrap());
     let (inner, bytes) = MarkFile::open(&dir.join("marks")).unwrap();
-    let marks = Marks::start(Failing { inner, left: mark_syncs }, &bytes).unwrap();
-    let disk = Failing { inner: RocksDisk::new(Arc::clone(&db)), left: log_syncs };
+    // Without a delay, both the writer and the marks' thread meet the failure.
+    let marks = Marks::start(Failing { inner, left: mark_syncs.into() }, &bytes, Duration::ZERO).unwrap();
+    let disk = Failing { inner: RocksDisk::new(Arc::clone(&db)), left: log_syncs.into() };
     LogEngine::start(dir, db, disk, marks, &options).unwrap()
 }
 

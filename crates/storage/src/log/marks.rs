@@ -1,14 +1,12 @@
 //! Detects logs that lost entries: records outside the database how far each replica's log was synced.
 //!
 //! After a flipped bit in its WAL, RocksDB's point-in-time recovery silently drops the rest. So a small file has a slot
-//! for each replica with a log ([`Table`]). A slot never says more than the log had on disk, and at most one run of the
-//! writer less. The order of writes ensures that:
+//! for each replica with a log ([`Table`]). A slot never says more than the log had on disk. The order of writes ensures that:
 //!
 //! 1. A replica's slot is on disk before its first row; a truncation lowers the mark, synced, before it cuts.
 //! 2. The run is written to the database and synced.
-//! 3. The marks follow. Of a vote they are on disk before it is answered, so it is synced in two places. Appends
-//!    do not wait for them: a thread of their own ([`keeper`]) syncs them while the next run is written, and that
-//!    run is answered only when they are on disk.
+//! 3. The marks are written before the run is answered, so a kill loses none. Those of a vote or a removal are synced at once.
+//!    Those of appends are synced in the background ([`keeper`]), so a power cut loses about [`SYNC_DELAY`] of them.
 //!
 //! When a group is opened, what the database holds is compared with its slot ([`Marks::check`]) before anybody
 //! may rely on it. A log without a slot is damaged too: a mark file that is lost or unreadable is never "nothing
@@ -17,9 +15,12 @@
 mod keeper;
 
 #[cfg(test)]
+mod sync_test;
+#[cfg(test)]
 mod table_test;
 
 use std::path::Path;
+use std::time::Duration;
 
 use roomkeeper_types::{LogIndex, ReplicaId};
 use xxhash_rust::xxh3::xxh3_64;
@@ -34,25 +35,28 @@ use crate::mark_table::{Last, Mark, Table};
 use crate::released::is_entry_digest;
 use crate::rocks::Db;
 
+/// How long the marks of appends wait for their sync. A sync for each run would be a fifth of a lone publish's CPU time.
+const SYNC_DELAY: Duration = Duration::from_millis(100);
+
 /// The marks of a node's logs.
 pub(super) struct Marks {
     keeper: Keeper,
 }
 
 impl Marks {
-    /// Reads the file at `path`, if it is there, and starts the thread that writes it.
+    /// Reads the file at `path`, if it is there, and starts the thread that syncs it.
     ///
     /// # Errors
     /// It cannot be read at all. What is in it may be damaged: then the logs that it covered are found so.
     pub(super) fn open(path: &Path) -> Result<Self, Error> {
         let (file, bytes) = MarkFile::open(path).map_err(Error::io("opening the log marks"))?;
-        Self::start(file, &bytes)
+        Self::start(file, &bytes, SYNC_DELAY)
     }
 
     /// Over these contents of a file.
-    pub(super) fn start(disk: impl MarkDisk, bytes: &[u8]) -> Result<Self, Error> {
-        let keeper =
-            Keeper::start(disk, Table::read(bytes)).map_err(Error::io("starting the log mark thread"))?;
+    pub(super) fn start(disk: impl MarkDisk, bytes: &[u8], sync_delay: Duration) -> Result<Self, Error> {
+        let keeper = Keeper::start(disk, Table::read(bytes), sync_delay)
+            .map_err(Error::io("starting the log mark thread"))?;
         Ok(Self { keeper })
     }
 
@@ -64,7 +68,7 @@ impl Marks {
     /// Writes the whole file again from memory, and waits for the disk.
     pub(super) fn rewrite(&self) -> Result<(), Error> {
         self.keeper.with(Table::touch_all);
-        self.keeper.wait(self.keeper.hand_over())
+        self.keeper.write_and_sync()
     }
 
     /// Whether the database holds what it once had of this replica.
@@ -125,42 +129,36 @@ impl Marks {
             changed
         });
         match changed {
-            true => self.keeper.wait(self.keeper.hand_over()),
+            true => self.keeper.write_and_sync(),
             false => Ok(()),
         }
     }
 
-    /// After a run was written and synced; on the writer's thread only, like [`Marks::before`]. Waits until the marks of the run before are on disk; of a run with a
-    /// vote or a removal in it, until its own are.
+    /// After a run was written and synced; on the writer's thread only, like [`Marks::before`]. Waits for the disk only if the run
+    /// has a vote or a removal.
     pub(super) fn after(&self, run: &[Job]) -> Result<(), Error> {
-        let before = self.keeper.handed_over();
-        let (mut changed, mut own) = (false, false);
-        self.keeper.with(|table| {
-            for job in run {
-                let replica = job.group.replica();
-                changed |= match &job.op {
-                    Op::Append { first, entries } => entries.last().is_some_and(|entry| {
-                        let index = first + entries.len() as u64 - 1;
-                        let last = Last { index, digest: Some(xxh3_64(entry)) };
-                        table.change(replica, |mark| mark.last = Some(last))
-                    }),
-                    Op::Truncate { gone, kept } => {
-                        table.change(replica, |mark| lower(mark, gone.start, *kept))
-                    }
-                    Op::Vote { number, .. } => {
-                        own = true;
-                        table.change(replica, |mark| mark.votes = *number)
-                    }
-                    Op::Remove => {
-                        own = true;
-                        table.free(replica)
-                    }
-                    Op::Committed(_) | Op::Purge { .. } | Op::Sync => false,
-                };
+        self.keeper.with(|table| run.iter().for_each(|job| record(table, job)));
+        match run.iter().any(|job| matches!(job.op, Op::Vote { .. } | Op::Remove)) {
+            true => self.keeper.write_and_sync(),
+            false => self.keeper.write(),
+        }
+    }
+}
+
+/// Records a job that is on disk.
+fn record(table: &mut Table, job: &Job) {
+    let replica = job.group.replica();
+    match &job.op {
+        Op::Append { first, entries } => {
+            if let Some(entry) = entries.last() {
+                let last = Last { index: first + entries.len() as u64 - 1, digest: Some(xxh3_64(entry)) };
+                table.change(replica, |mark| mark.last = Some(last));
             }
-        });
-        let now = if changed { self.keeper.hand_over() } else { before };
-        self.keeper.wait(if own { now } else { before })
+        }
+        Op::Truncate { gone, kept } => _ = table.change(replica, |mark| lower(mark, gone.start, *kept)),
+        Op::Vote { number, .. } => _ = table.change(replica, |mark| mark.votes = *number),
+        Op::Remove => _ = table.free(replica),
+        Op::Committed(_) | Op::Purge { .. } | Op::Sync => {}
     }
 }
 

@@ -94,8 +94,6 @@ async fn flipped_bit_is_found_in_the_raft_log_but_an_unfinished_record_is_no_dam
     engine.flush().unwrap();
     append(&log, 2_000, vec![noise(1, 40 << 10).into()]).await.unwrap();
     append(&log, 2_001, entries(2_001..2_002)).await.unwrap();
-    // The marks of the last append may still be on their way, and would overwrite a flipped bit.
-    engine.rewrite_marks().unwrap();
 
     let files = engine.files().unwrap();
     assert_eq!(of_kind(&files, FileKind::Table).len(), 1);

@@ -1,8 +1,6 @@
-//! The thread that writes the log marks, in parallel with the log writer.
+//! Writes the log marks at once, and syncs them in the background.
 //!
-//! A caller that changes the table hands it over and gets a version; the thread writes the newest one, so that it
-//! is never more than the one write it is in behind. After an error nothing more is written, and waiting callers are
-//! told: what the disk holds is unknown.
+//! After an error nothing more is written, and every later call fails: what the disk holds is unknown.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -10,16 +8,20 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
 use crate::Error;
 use crate::mark_table::Table;
 
-/// Where marks are written to. A trait so that tests can let it fail.
-pub(in crate::log) trait MarkDisk: Send + 'static {
-    /// Writes bytes at an offset, growing the file if need be; on disk when it returns.
-    fn write(&mut self, at: u64, bytes: &[u8]) -> io::Result<()>;
+/// Where marks are written to. A trait so that tests can let it fail, or cut its power.
+pub(in crate::log) trait MarkDisk: Send + Sync + 'static {
+    /// Writes bytes at an offset, growing the file if need be. They survive a kill, but not a power cut.
+    fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()>;
+
+    /// Returns when all earlier writes are on disk.
+    fn sync(&self) -> io::Result<()>;
 }
 
 /// The file of marks.
@@ -29,6 +31,8 @@ impl MarkFile {
     /// Opens or creates it, and reads what is in it.
     pub(in crate::log) fn open(path: &Path) -> io::Result<(Self, Vec<u8>)> {
         let mut file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        // A killed process may have lowered a mark only in the page cache.
+        file.sync_data()?;
         if let Some(folder) = path.parent() {
             File::open(folder)?.sync_all()?;
         }
@@ -39,42 +43,46 @@ impl MarkFile {
 }
 
 impl MarkDisk for MarkFile {
-    fn write(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(bytes, at)?;
+    fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all_at(bytes, at)
+    }
+
+    fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
     }
 }
 
-/// The table, and the thread that writes it.
+/// The table, its file, and the thread that syncs the file.
 pub(super) struct Keeper {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
 }
 
 struct Shared {
+    disk: Box<dyn MarkDisk>,
     state: Mutex<State>,
-    /// The thread has something to do.
+    /// Wakes the thread for the first write after a sync, and for closing.
     wanted: Condvar,
-    /// A version is on disk, or none will be any more.
-    done: Condvar,
+    /// Held during a sync. The kernel reports an error to only one of two concurrent syncs.
+    syncing: Mutex<()>,
 }
 
 struct State {
     table: Table,
-    handed_over: u64,
-    on_disk: u64,
+    has_unsynced_writes: bool,
     failed: Option<Error>,
-    closing: bool,
+    is_closing: bool,
 }
 
 impl Keeper {
-    pub(super) fn start(disk: impl MarkDisk, table: Table) -> io::Result<Self> {
-        let state = State { table, handed_over: 0, on_disk: 0, failed: None, closing: false };
+    /// The thread begins a sync `sync_delay` after the first write that needs one.
+    pub(super) fn start(disk: impl MarkDisk, table: Table, sync_delay: Duration) -> io::Result<Self> {
+        let state = Mutex::new(State { table, has_unsynced_writes: false, failed: None, is_closing: false });
         let shared =
-            Arc::new(Shared { state: Mutex::new(state), wanted: Condvar::new(), done: Condvar::new() });
+            Arc::new(Shared { disk: Box::new(disk), state, wanted: Condvar::new(), syncing: Mutex::new(()) });
         let thread = std::thread::Builder::new().name("raft-log-marks".to_owned()).spawn({
             let shared = Arc::clone(&shared);
-            move || shared.keep(disk)
+            move || shared.sync_until_closed(sync_delay)
         })?;
         Ok(Self { shared, thread: Some(thread) })
     }
@@ -84,38 +92,29 @@ impl Keeper {
         look(&mut self.shared.state.lock().table)
     }
 
-    /// Has the table written as it is now; returns the version to wait for.
-    pub(super) fn hand_over(&self) -> u64 {
+    /// Writes the table's changes to the file, without a sync.
+    pub(super) fn write(&self) -> Result<(), Error> {
         let mut state = self.shared.state.lock();
-        state.handed_over += 1;
-        self.shared.wanted.notify_one();
-        state.handed_over
-    }
-
-    /// The last version that was handed over.
-    pub(super) fn handed_over(&self) -> u64 {
-        self.shared.state.lock().handed_over
-    }
-
-    /// Waits until a version is on disk.
-    pub(super) fn wait(&self, version: u64) -> Result<(), Error> {
-        let mut state = self.shared.state.lock();
-        loop {
-            if let Some(error) = &state.failed {
-                return Err(error.clone());
-            }
-            if state.on_disk >= version {
-                return Ok(());
-            }
-            self.shared.done.wait(&mut state);
+        state.check()?;
+        let Some((at, bytes)) = state.table.take_dirty() else { return Ok(()) };
+        self.shared.disk.write(at, &bytes).map_err(|error| state.fail(error))?;
+        if !std::mem::replace(&mut state.has_unsynced_writes, true) {
+            self.shared.wanted.notify_one();
         }
+        Ok(())
+    }
+
+    /// Writes the table's changes, and returns when they are on disk.
+    pub(super) fn write_and_sync(&self) -> Result<(), Error> {
+        self.write()?;
+        self.shared.sync()
     }
 }
 
 impl Drop for Keeper {
-    /// What was handed over is written first.
+    /// What was written is synced first.
     fn drop(&mut self) {
-        self.shared.state.lock().closing = true;
+        self.shared.state.lock().is_closing = true;
         self.shared.wanted.notify_one();
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
@@ -126,31 +125,39 @@ impl Drop for Keeper {
 }
 
 impl Shared {
-    fn keep(&self, mut disk: impl MarkDisk) {
-        let mut state = self.state.lock();
+    fn sync_until_closed(&self, delay: Duration) {
         loop {
-            if state.on_disk == state.handed_over {
-                if state.closing {
-                    return;
-                }
-                self.wanted.wait(&mut state);
-                continue;
-            }
-            let (version, dirty) = (state.handed_over, state.table.take_dirty());
+            let mut state = self.state.lock();
+            self.wanted.wait_while(&mut state, |state| !state.has_unsynced_writes && !state.is_closing);
+            self.wanted.wait_while_for(&mut state, |state| !state.is_closing, delay);
+            let is_closing = state.is_closing;
             drop(state);
-            let written = dirty.map_or(Ok(()), |(at, bytes)| disk.write(at, &bytes));
-            state = self.state.lock();
-            match written {
-                Ok(()) => state.on_disk = version,
-                Err(error) => {
-                    tracing::error!(%error, "cannot write the log marks");
-                    state.failed = Some(Error::io("writing the log marks")(error));
-                }
-            }
-            self.done.notify_all();
-            if state.failed.is_some() {
+            // The writer's next call reports the error.
+            if self.sync().is_err() || is_closing {
                 return;
             }
         }
+    }
+
+    fn sync(&self) -> Result<(), Error> {
+        let _alone = self.syncing.lock();
+        let mut state = self.state.lock();
+        state.check()?;
+        if !std::mem::take(&mut state.has_unsynced_writes) {
+            return Ok(());
+        }
+        drop(state);
+        self.disk.sync().map_err(|error| self.state.lock().fail(error))
+    }
+}
+
+impl State {
+    fn check(&self) -> Result<(), Error> {
+        self.failed.clone().map_or(Ok(()), Err)
+    }
+
+    fn fail(&mut self, error: io::Error) -> Error {
+        tracing::error!(%error, "cannot write the log marks");
+        self.failed.insert(Error::io("writing the log marks")(error)).clone()
     }
 }
