@@ -107,6 +107,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("libc", &["platform"]),
     ("rustls", &["tls"]),
     ("rcgen", &["tls"]),
+    ("libcrux-ml-kem", &["tls"]),
     // Rooms and apps know neither frames nor HTTP.
     ("tokio-tungstenite", &["gateway", "client", "bench", "chaos-tests"]),
     ("http", &["gateway", "relay"]),

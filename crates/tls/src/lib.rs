@@ -51,6 +51,7 @@ mod failure;
 mod files;
 #[cfg(feature = "server")]
 mod issuer;
+mod key_exchange;
 #[cfg(feature = "server")]
 mod nodes;
 mod pem;
@@ -85,8 +86,13 @@ pub use roots::Roots;
 pub use stream::Stream;
 
 /// The implementation of ciphers and signatures.
-#[allow(deprecated, reason = "it lacks post-quantum key exchange; decision 12 says why it is used")]
+#[allow(deprecated, reason = "it lacks post-quantum key exchange, which is added here")]
 fn provider() -> Arc<CryptoProvider> {
-    static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(ring::default_provider()));
+    static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
+        let mut provider = ring::default_provider();
+        // A client sends its key for the first group.
+        provider.kx_groups.insert(0, &key_exchange::X25519MlKem768);
+        Arc::new(provider)
+    });
     PROVIDER.clone()
 }

@@ -107,7 +107,7 @@ async fn public_certificate_is_shown_for_its_names_and_the_nodes_own_for_all_oth
 
 #[tokio::test]
 async fn server_without_tls_is_told_from_one_with_a_wrong_certificate() {
-    let (client, mut server) = duplex(1024);
+    let (client, mut server) = duplex(64 << 10);
     server.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
     let error = Roots::default().connect(HOST, client).await.unwrap_err();
     // As HTTP clients wrap it.
