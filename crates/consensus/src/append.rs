@@ -2,21 +2,22 @@
 //!
 //! New entries are sent at once. A backlog of committed entries is cut into pieces, which wait for the node's
 //! [send window](crate::peer::SendWindow). openraft sees one answer for each of its requests.
+//!
+//! It all runs in openraft's task for that follower.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::{BoxStream, unfold};
 use futures::{Stream, StreamExt};
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
-use parking_lot::Mutex;
 use prost::Message;
-use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout_at};
 
 use crate::GroupId;
 use crate::network::{Target, unexpected, unreachable};
-use crate::peer::{PIECE_BYTES_MIN, PeerError, Reservation};
+use crate::peer::{Call, PIECE_BYTES_MIN, PeerError, Reservation};
 use crate::raft_types::Types;
 use crate::wire::{self, Body, pb};
 
@@ -33,124 +34,171 @@ pub(crate) fn stream(
     target: Target,
     requests: impl Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
 ) -> impl Stream<Item = Answer> {
-    let (answers, received) = mpsc::channel(PIECES_IN_FLIGHT);
-    let (handled, progress) = watch::channel(0);
-    let unanswered = Unanswered::default();
-    let sender = Sender {
-        stream: target.link.next_call(),
-        target,
-        connection: None,
-        answers,
-        unanswered: unanswered.clone(),
-        handled: progress,
-    };
-    tokio::spawn(sender.run(requests));
-    let receiver = Receiver { received, unanswered, answered: 0, handled };
-    futures::stream::unfold(Some(receiver), |receiver| async move {
-        let mut receiver = receiver?;
-        let answer = receiver.next().await?;
-        let next = matches!(answer, Ok(Ok(_))).then_some(receiver);
+    let sender = Sender { stream: target.link.next_call(), target, requests, has_sent: false, rest: None };
+    let pieces = unfold(Some(Box::new(sender)), |sender| async move {
+        let mut sender = sender?;
+        let piece = sender.send_next().await.transpose()?;
+        let next = piece.is_ok().then_some(sender);
+        Some((piece, next))
+    });
+    let pipeline =
+        Pipeline { pieces: Some(pieces.boxed()), in_flight: VecDeque::new(), waiting_since: Instant::now() };
+    unfold(Some(pipeline), |pipeline| async move {
+        let mut pipeline = pipeline?;
+        let answer = pipeline.next_answer().await?;
+        let next = matches!(answer, Ok(Ok(_))).then_some(pipeline);
         Some((answer, next))
     })
 }
 
-/// The pieces in flight, oldest first.
-type Unanswered = Arc<Mutex<VecDeque<Piece>>>;
-
+/// A request, or a part of one, that was sent.
 struct Piece {
+    call: Call,
     ends_request: bool,
+    /// Whether more of a backlog follows, which need not wait for this piece's answer.
+    has_more: bool,
     reservation: Option<Reservation>,
 }
 
-struct Sender {
-    target: Target,
-    stream: u64,
-    /// The connection that the stream is bound to, from its first request on.
-    connection: Option<u64>,
-    answers: mpsc::Sender<Result<Body, PeerError>>,
-    unanswered: Unanswered,
-    handled: watch::Receiver<u64>,
+/// The pieces of one stream, from sending to their answers.
+struct Pipeline {
+    /// Polling it sends the next piece. `None` after the last one.
+    pieces: Option<BoxStream<'static, Result<Piece, PeerError>>>,
+    /// Oldest first.
+    in_flight: VecDeque<Piece>,
+    /// When the oldest piece in flight became the oldest.
+    waiting_since: Instant,
 }
 
-impl Sender {
-    async fn run(mut self, requests: impl Stream<Item = AppendEntriesRequest<Types>> + Unpin) {
-        let answers = self.answers.clone();
-        let sent = tokio::select! {
-            biased;
-            () = answers.closed() => Ok(()),
-            sent = self.send_all(requests) => sent,
-        };
-        if let Err(error) = sent {
-            // Fails only if openraft has ended the stream.
-            drop(answers.send(Err(error)).await);
-        }
-        if self.connection.is_some() {
-            let end = self.envelope(0, Body::AppendEnd(pb::AppendEnd { stream: self.stream }));
-            if let Err(error) = self.target.link.send(self.connection, end, None).await {
-                tracing::trace!(%error, "append stream ended with its connection");
-            }
-        }
-    }
-
-    /// Takes the next request only during a backlog, or when openraft has handled all answers. The entries for a slow follower so
+impl Pipeline {
+    /// The answer to the next request, or `None` at the end of the stream.
+    ///
+    /// Takes a further request only during a backlog, or when openraft has handled all answers. The entries for a slow follower so
     /// collect into a backlog, which waits for the send window. It also keeps an ack from being credited to a later request.
-    async fn send_all(
-        &mut self,
-        mut requests: impl Stream<Item = AppendEntriesRequest<Types>> + Unpin,
-    ) -> Result<(), PeerError> {
-        let mut sent = 0;
-        while let Some(request) = requests.next().await {
-            // Without entries it only says what is committed: so do the next entries, and heartbeats. Only meta's followers are told at
-            // once, because nodes act on what they apply of it.
-            if request.entries.is_empty() && self.connection.is_some() && self.target.group != GroupId::Meta {
-                continue;
-            }
-            self.send_request(&request).await?;
-            sent += 1;
-            let has_more =
-                request.entries.last().is_some_and(|last| request.leader_commit > Some(last.log_id));
-            if !has_more && self.handled.wait_for(|handled| *handled >= sent).await.is_err() {
-                break;
+    async fn next_answer(&mut self) -> Option<Answer> {
+        loop {
+            let may_send = self.in_flight.len() < PIECES_IN_FLIGHT
+                && self.in_flight.back().is_none_or(|newest| newest.has_more);
+            let deadline = self.waiting_since + ANSWER_TIMEOUT;
+            let oldest = self.in_flight.front_mut();
+            let pieces = self.pieces.as_mut().filter(|_| may_send);
+            tokio::select! {
+                biased;
+                Some(answered) = async { Some(timeout_at(deadline, oldest?.call.answer()).await) } => {
+                    let appended = match answered {
+                        Ok(Ok(Body::Appended(appended))) => appended,
+                        Ok(Ok(_)) => return Some(Err(unexpected())),
+                        Ok(Err(error)) => return Some(Err(unreachable(&error))),
+                        Err(elapsed) => return Some(Err(unreachable(&elapsed))),
+                    };
+                    if let Some(answer) = self.finish_oldest(appended) {
+                        return Some(answer);
+                    }
+                }
+                Some(sent) = async { Some(pieces?.next().await) } => match sent {
+                    Some(Ok(piece)) => self.push(piece),
+                    Some(Err(error)) => return Some(Err(unreachable(&error))),
+                    None => self.pieces = None,
+                },
+                else => return None,
             }
         }
-        Ok(())
     }
 
-    async fn send_request(&mut self, request: &AppendEntriesRequest<Types>) -> Result<(), PeerError> {
+    fn push(&mut self, piece: Piece) {
+        if self.in_flight.is_empty() {
+            self.waiting_since = Instant::now();
+        }
+        self.in_flight.push_back(piece);
+    }
+
+    /// Returns the answer to the oldest piece if that decides its request.
+    fn finish_oldest(&mut self, appended: pb::Appended) -> Option<Answer> {
+        let piece = self.in_flight.pop_front().expect("only a piece in flight is answered");
+        self.waiting_since = Instant::now();
+        if let Some(reservation) = piece.reservation {
+            reservation.acknowledge();
+        }
+        let answer = wire::appended_in(appended).map_err(|error| unreachable(&error));
+        (piece.ends_request || !matches!(answer, Ok(Ok(_)))).then_some(answer)
+    }
+}
+
+/// Turns requests into pieces, and sends them.
+struct Sender<R> {
+    target: Target,
+    stream: u64,
+    requests: R,
+    has_sent: bool,
+    /// What is left of a request that was cut.
+    rest: Option<Unsent>,
+}
+
+struct Unsent {
+    append: pb::Append,
+    needs_window: bool,
+    /// Whether committed entries follow the request.
+    has_more: bool,
+}
+
+impl<R: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Sender<R> {
+    /// Sends the next piece. `None`: openraft has no further request.
+    async fn send_next(&mut self) -> Result<Option<Piece>, PeerError> {
+        let mut unsent = match self.rest.take() {
+            Some(rest) => rest,
+            None => match self.next_request().await {
+                Some(request) => self.prepare(&request)?,
+                None => return Ok(None),
+            },
+        };
+        let mut reservation = None;
+        if unsent.needs_window {
+            let window = &self.target.budget.window;
+            let rest = split_off(&mut unsent.append, window.piece_bytes());
+            self.rest = rest.map(|append| Unsent { append, ..unsent });
+            reservation = Some(window.reserve(unsent.append.encoded_len()).await);
+        }
+        let Target { link, group, member, .. } = &self.target;
+        let call = link.call(*group, member.replica.0, Body::Append(unsent.append)).await?;
+        self.has_sent = true;
+        let ends_request = self.rest.is_none();
+        Ok(Some(Piece { call, ends_request, has_more: unsent.has_more || !ends_request, reservation }))
+    }
+
+    /// Skips requests without entries. They only say what is committed, as the next entries and heartbeats do. Only meta's
+    /// followers are told at once, because nodes act on what they apply of it.
+    async fn next_request(&mut self) -> Option<AppendEntriesRequest<Types>> {
+        loop {
+            let request = self.requests.next().await?;
+            if !request.entries.is_empty() || !self.has_sent || self.target.group == GroupId::Meta {
+                return Some(request);
+            }
+        }
+    }
+
+    fn prepare(&self, request: &AppendEntriesRequest<Types>) -> Result<Unsent, PeerError> {
         let refused = |why: String| PeerError::Refused("the local log".to_owned(), why);
         let append = wire::append_out(request, self.stream).map_err(|error| refused(error.to_string()))?;
-        let append = pb::Append { replicated: self.target.followers.lock().replicated, ..append };
+        let followers = self.target.followers.lock();
+        let append = pb::Append { replicated: followers.replicated, ..append };
         let is_backlog =
             request.entries.first().is_some_and(|first| request.leader_commit >= Some(first.log_id));
-        if !is_backlog || append.encoded_len() <= PIECE_BYTES_MIN {
-            return self.send_piece(append, Piece { ends_request: true, reservation: None }).await;
-        }
+        let needs_window = is_backlog && append.encoded_len() > PIECE_BYTES_MIN;
         // openraft purges no entry that an open stream needs, so a follower that is too slow would fill the disk.
-        if !self.target.followers.lock().keeps_entries_after(request.prev_log_id.map(|prev| prev.index)) {
+        if needs_window && !followers.keeps_entries_after(request.prev_log_id.map(|prev| prev.index)) {
             return Err(refused("the disk has no space for the follower's backlog".to_owned()));
         }
-        let mut rest = Some(append);
-        while let Some(mut append) = rest {
-            let window = &self.target.budget.window;
-            rest = split_off(&mut append, window.piece_bytes());
-            let reservation = Some(window.reserve(append.encoded_len()).await);
-            self.send_piece(append, Piece { ends_request: rest.is_none(), reservation }).await?;
+        let has_more = request.entries.last().is_some_and(|last| request.leader_commit > Some(last.log_id));
+        Ok(Unsent { append, needs_window, has_more })
+    }
+}
+
+impl<R> Drop for Sender<R> {
+    /// A follower of format 7 keeps a task for each stream until it hears this, or the connection ends.
+    fn drop(&mut self) {
+        if self.has_sent {
+            self.target.link.tell(self.target.group, Body::AppendEnd(pb::AppendEnd { stream: self.stream }));
         }
-        Ok(())
-    }
-
-    async fn send_piece(&mut self, append: pb::Append, piece: Piece) -> Result<(), PeerError> {
-        let ended = |_| PeerError::Refused("the local replica".to_owned(), "the stream has ended".to_owned());
-        let place = self.answers.clone().reserve_owned().await.map_err(ended)?;
-        self.unanswered.lock().push_back(piece);
-        let envelope = self.envelope(self.target.link.next_call(), Body::Append(append));
-        self.connection = Some(self.target.link.send(self.connection, envelope, Some(place)).await?);
-        Ok(())
-    }
-
-    fn envelope(&self, call: u64, body: Body) -> pb::Envelope {
-        let group = wire::group_number(self.target.group);
-        pb::Envelope { call, group, to: self.target.member.replica.0, body: Some(body) }
     }
 }
 
@@ -165,43 +213,6 @@ fn split_off(append: &mut pb::Append, bytes_max: usize) -> Option<pb::Append> {
     let entries = append.entries.split_off(kept);
     let prev = append.entries.last().map(|last| pb::LogId { term: last.term, index: last.index });
     (!entries.is_empty()).then_some(pb::Append { prev, entries, ..*append })
-}
-
-struct Receiver {
-    received: mpsc::Receiver<Result<Body, PeerError>>,
-    unanswered: Unanswered,
-    /// Requests answered so far.
-    answered: u64,
-    /// Answers that openraft is done with: it has asked for the next one.
-    handled: watch::Sender<u64>,
-}
-
-impl Receiver {
-    /// The answer to the next request, or `None` at the end of the stream.
-    async fn next(&mut self) -> Option<Answer> {
-        self.handled.send_replace(self.answered);
-        loop {
-            let is_waiting = !self.unanswered.lock().is_empty();
-            let appended = match tokio::time::timeout(ANSWER_TIMEOUT, self.received.recv()).await {
-                Ok(None) => return None,
-                Ok(Some(Ok(Body::Appended(appended)))) => appended,
-                Ok(Some(Ok(_))) => return Some(Err(unexpected())),
-                Ok(Some(Err(error))) => return Some(Err(unreachable(&error))),
-                Err(elapsed) if is_waiting => return Some(Err(unreachable(&elapsed))),
-                Err(_) => continue,
-            };
-            let piece =
-                self.unanswered.lock().pop_front().expect("the link answers only pieces that were sent");
-            if let Some(reservation) = piece.reservation {
-                reservation.acknowledge();
-            }
-            let answer = wire::appended_in(appended).map_err(|error| unreachable(&error));
-            if piece.ends_request || !matches!(answer, Ok(Ok(_))) {
-                self.answered += 1;
-                return Some(answer);
-            }
-        }
-    }
 }
 
 #[cfg(test)]

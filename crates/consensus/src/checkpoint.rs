@@ -5,6 +5,7 @@
 //! lags holds the purge back on all replicas, so that it needs no snapshot, whichever of them leads next.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -50,7 +51,7 @@ pub(crate) async fn run(
             }
             pause = if Instant::now() < busy_until { BUSY_PAUSE } else { IDLE_PAUSE };
             let mut replicas = registry.all();
-            replicas.retain(is_worthwhile);
+            replicas.retain(|local| is_worthwhile(local));
             let is_due = used >= DUE_AT && !replicas.is_empty() && !room.borrow().is_short;
             if is_due && let Err(error) = checkpoint(&replicas, &logs).await {
                 tracing::warn!(%error, "a checkpoint of the log failed");
@@ -84,7 +85,7 @@ fn unneeded(local: &Local) -> Option<u64> {
     followers.replicated
 }
 
-async fn checkpoint(replicas: &[Local], logs: &LogEngine) -> io::Result<()> {
+async fn checkpoint(replicas: &[Arc<Local>], logs: &LogEngine) -> io::Result<()> {
     join_all(replicas.iter().map(|local| async move {
         if let Err(error) = shorten(local).await {
             // It has stopped, or its disk is slow. Its entries go to the table.

@@ -20,6 +20,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use crate::barrier::LastBarrier;
+use crate::idle::Idle;
 use crate::machine::{MachineAdapter, Reply};
 use crate::raft_types::{LogId, Payload, StoredMembership, Types, Vote, committed_leader, position};
 
@@ -81,7 +82,7 @@ pub struct Status {
     pub leader: Option<Member>,
     /// Whether an entry of the current term is applied here. A leader must not serve before that.
     pub term_applied: bool,
-    /// When a quorum last acknowledged this leader; now, if it is the only voter. `None` on other replicas.
+    /// When a quorum last acknowledged this leader, in Raft or in a node heartbeat; now, if it is the only voter. `None` on other replicas.
     pub quorum_acked: Option<Instant>,
     /// Index of the last entry of the log.
     pub last: Option<LogIndex>,
@@ -134,6 +135,7 @@ pub struct Group {
     applied_epoch: watch::Receiver<Epoch>,
     watched: watch::Receiver<Arc<Status>>,
     pub(crate) last_barrier: Arc<LastBarrier>,
+    idle: Arc<Idle>,
 }
 
 impl Group {
@@ -144,11 +146,12 @@ impl Group {
         store: ReplicaStore,
         applied_epoch: watch::Receiver<Epoch>,
         last_barrier: Arc<LastBarrier>,
+        idle: Arc<Idle>,
     ) -> Self {
         let first = Arc::new(status(&raft, replica, *applied_epoch.borrow()));
         let (tell, watched) = watch::channel(first);
         tokio::spawn(follow_status(raft.clone(), replica, applied_epoch.clone(), tell));
-        Self { id, replica, raft, store, applied_epoch, watched, last_barrier }
+        Self { id, replica, raft, store, applied_epoch, watched, last_barrier, idle }
     }
 
     /// Which group.
@@ -223,9 +226,10 @@ impl Group {
     ///
     /// # Errors
     /// As [`Group::read_index`].
-    pub fn lazy_read_index(&self) -> impl Future<Output = Result<(), GroupError>> {
+    pub async fn lazy_read_index(&self) -> Result<(), GroupError> {
+        let _waiting = self.idle.begin_read();
         // Any age above zero would be a lease.
-        self.confirm(LinearizerOption::new(Some(Duration::ZERO), false))
+        self.confirm(LinearizerOption::new(Some(Duration::ZERO), false)).await
     }
 
     async fn confirm(&self, option: LinearizerOption) -> Result<(), GroupError> {
@@ -251,7 +255,14 @@ impl Group {
     /// The present status.
     #[must_use]
     pub fn status(&self) -> Status {
-        status(&self.raft, self.replica, *self.applied_epoch.borrow())
+        let mut status = status(&self.raft, self.replica, *self.applied_epoch.borrow());
+        if let Some(acked) = &mut status.quorum_acked
+            && !status.joint
+            && let Some(confirmed) = self.idle.confirmed_at(status.epoch, self.replica, &status.voters)
+        {
+            *acked = confirmed.max(*acked);
+        }
+        status
     }
 
     /// Index up to which the log was purged, if it was. A replica that needs older entries gets a snapshot.

@@ -14,6 +14,7 @@ mod followers;
 mod format;
 mod group;
 mod heartbeats;
+mod idle;
 mod inherit;
 mod log_store;
 mod machine;

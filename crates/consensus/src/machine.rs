@@ -162,11 +162,6 @@ impl MachineAdapter {
         self.applied.last
     }
 
-    #[cfg(test)]
-    pub(crate) fn store(&self) -> &ReplicaStore {
-        &self.store
-    }
-
     /// Has the machine apply entries: on this thread if they are small and all rows are in memory, as they nearly always are.
     async fn run_machine(&self, entries: Vec<Committed>) -> io::Result<Run> {
         if payload_bytes(&entries) <= INLINE_BYTES_MAX {

@@ -19,7 +19,8 @@ use crate::checkpoint;
 use crate::disk_threads;
 use crate::flush::{self, LogRoom};
 use crate::followers::SharedFollowers;
-use crate::heartbeats;
+use crate::heartbeats::Heartbeats;
+use crate::idle::Idle;
 use crate::log_store::LogStore;
 use crate::machine::{Machine, MachineAdapter, applied_in};
 use crate::network::Network;
@@ -113,6 +114,7 @@ pub struct Consensus {
     incarnations: Arc<Incarnations>,
     pub(crate) registry: Registry,
     server: PeerServer,
+    heartbeats: Arc<Heartbeats>,
     pub(crate) log: LogEngine,
     pub(crate) data: DataStore,
     pub(crate) scratch: Arc<std::path::Path>,
@@ -142,7 +144,8 @@ impl Consensus {
         let (stop, stopped) = watch::channel(false);
         let incarnations = Incarnations::draw(identity.node);
         let links =
-            Links::new(identity.clone(), incarnations.clone(), handler.clone(), stopped.clone()).into();
+            Arc::new(Links::new(identity.clone(), incarnations.clone(), handler.clone(), stopped.clone()));
+        let heartbeats = Arc::new(Heartbeats::new(registry.clone(), links.clone(), handler.clone()));
         let node = identity.node;
         let server = PeerServer::new(identity, incarnations.clone(), handler, registry.clone(), stopped);
         let (write_retry, log_room) = (WriteRetry::default(), watch::Sender::default());
@@ -152,6 +155,7 @@ impl Consensus {
             incarnations,
             registry,
             server,
+            heartbeats,
             log,
             data,
             scratch,
@@ -266,19 +270,22 @@ impl Consensus {
                 }
                 None => OpenError::failed(error),
             })?;
-            let heartbeats = heartbeats::start(raft.clone(), timing.heartbeat);
+            let idle = Arc::<Idle>::default();
             let local = Local {
                 replica,
                 raft: raft.clone(),
                 store: store.clone(),
                 log: entries,
                 synced,
-                _heartbeats: Arc::new(heartbeats),
+                timing,
+                idle: idle.clone(),
                 followers,
                 snapshots: SnapshotReceiver::new(self.scratch.clone(), self.log_room.subscribe()),
+                is_stopping: false.into(),
             };
             self.registry.insert(group, local);
-            Ok(Group::new(group, replica, raft, store, applied_epoch, last_barrier))
+            self.heartbeats.start(timing);
+            Ok(Group::new(group, replica, raft, store, applied_epoch, last_barrier, idle))
         })
     }
 
@@ -327,7 +334,7 @@ impl Consensus {
     /// The replicas that run here.
     #[must_use]
     pub fn running(&self) -> Vec<Running> {
-        let running = |local: Local| Running {
+        let running = |local: Arc<Local>| Running {
             replica: local.replica,
             standing: local.synced.get(),
             members: local.members(),
@@ -345,7 +352,7 @@ impl Consensus {
     /// one that it voted for.
     #[must_use]
     pub fn known_of_others(&self) -> Vec<(ReplicaId, DurablePosition)> {
-        self.registry.all().iter().flat_map(Local::others).collect()
+        self.registry.all().iter().flat_map(|local| local.others()).collect()
     }
 
     /// Removes this node's replica of a group for good: stops it if it runs, then its store goes behind a synced
@@ -363,10 +370,8 @@ impl Consensus {
 
     /// Stops this node's replica of a group, whose data stay. May be called again.
     pub async fn close(&self, group: GroupId, replica: ReplicaId) {
-        if let Some(local) = self.registry.take_replica(group, replica)
-            && let Err(error) = local.raft.shutdown().await
-        {
-            tracing::warn!(%replica, %error, "replica did not stop cleanly");
+        if let Some(local) = self.registry.take_replica(group, replica) {
+            local.stop().await;
         }
     }
 
@@ -445,9 +450,7 @@ impl Consensus {
     pub async fn shutdown(&self) {
         self.write_retry.end();
         for local in self.registry.take() {
-            if let Err(error) = local.raft.shutdown().await {
-                tracing::warn!(replica = %local.replica, %error, "replica did not stop cleanly");
-            }
+            local.stop().await;
         }
         self.stop.send_replace(true);
         let (log, data) = (self.log.clone(), self.data.clone());

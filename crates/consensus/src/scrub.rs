@@ -131,7 +131,7 @@ impl Consensus {
         replicas.retain(|local| progress.pending.contains(&local.replica));
         for local in replicas {
             let replica = local.replica;
-            match self.scrub_replica(local, progress).await {
+            match self.scrub_replica(&local, progress).await {
                 Ok(handled) => {
                     progress.handled.extend(handled.map(|index| (replica, index)));
                     progress.pending.remove(&replica);
@@ -161,18 +161,18 @@ impl Consensus {
     }
 
     /// Purges a replica's log, and rewrites its rows if their mark is beyond the handled index. Returns the new handled index.
-    async fn scrub_replica(&self, local: Local, progress: &Progress) -> io::Result<Option<u64>> {
+    async fn scrub_replica(&self, local: &Local, progress: &Progress) -> io::Result<Option<u64>> {
         let handled = progress.handled.get(&local.replica).copied();
         let is_unmarked = progress.unmarked.contains(&local.replica);
         // A crash may have lost a mark that replaying the log writes again.
-        let last = Indexes::of(&local).last;
+        let last = Indexes::of(local).last;
         let is_replayed = || async {
-            let now = Indexes::of(&local);
+            let now = Indexes::of(local);
             Ok(now.applied >= last.min(now.last))
         };
         wait_until("its log is not applied: the group may lack a quorum", is_replayed).await?;
         // In this order, so that the mark covers all entries up to `applied`.
-        let (applied, store) = (Indexes::of(&local).applied, local.store.clone());
+        let (applied, store) = (Indexes::of(local).applied, local.store.clone());
         let mark = disk_threads::run(move || newest_mark(&store.view().uncached()))
             .await?
             .map_err(io::Error::other)?;
@@ -182,7 +182,7 @@ impl Consensus {
             self.check_space(local.store.table_bytes()?)?;
         }
         if let Some(upto) = mark.max(handled) {
-            purge(&local, upto).await?;
+            purge(local, upto).await?;
         }
         if needs_rewrite {
             let store = local.store.clone();

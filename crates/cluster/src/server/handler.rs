@@ -69,6 +69,10 @@ impl PeerHandler for Handler {
         Answer::Removed.encode()
     }
 
+    fn is_upgrade_finished(&self) -> bool {
+        self.node().is_some_and(|node| node.meta.state().is_upgrade_finished())
+    }
+
     fn has_room(&self) -> bool {
         self.node().is_none_or(|node| !node.space.is_starved())
     }

@@ -14,11 +14,11 @@ use roomkeeper_types::NodeId;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::incarnations::UrlCheck;
+use super::outgoing::coalesce;
 use super::{
     Incarnations, MAX_MESSAGE, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, SendWindow,
     header, incarnation_in,
@@ -43,21 +43,24 @@ pub(crate) enum Lane {
     Lookup,
 }
 
-/// A place in an append stream's queue of answers, reserved before its request goes out: that bounds what is
-/// in flight, and an answer is never dropped for want of room.
-pub(crate) type Place = mpsc::OwnedPermit<Result<Body, PeerError>>;
-
-enum Waiter {
-    Once(oneshot::Sender<Result<Body, PeerError>>),
-    Stream(Place),
+/// A request that was sent. Dropping it gives up the answer.
+pub(crate) struct Call {
+    link: Arc<Link>,
+    number: u64,
+    answer: oneshot::Receiver<Result<Body, PeerError>>,
 }
 
-impl Waiter {
-    fn tell(self, answer: Result<Body, PeerError>) {
-        match self {
-            // A caller that gave up is no error.
-            Self::Once(waiter) => drop(waiter.send(answer)),
-            Self::Stream(place) => drop(place.send(answer)),
+impl Call {
+    /// Waits for the answer, or the end of the connection. Cancel-safe.
+    pub(crate) async fn answer(&mut self) -> Result<Body, PeerError> {
+        (&mut self.answer).await.unwrap_or_else(|_| Err(self.link.unreachable("the connection broke")))
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        if !self.answer.is_terminated() {
+            self.link.pipe.lock().waiting.remove(&self.number);
         }
     }
 }
@@ -67,7 +70,7 @@ struct Pipe {
     /// Counts the connections; a waiter of an older one is not answered by a newer one.
     generation: u64,
     out: Option<mpsc::Sender<Envelope>>,
-    waiting: HashMap<u64, Waiter>,
+    waiting: HashMap<u64, oneshot::Sender<Result<Body, PeerError>>>,
     connecting: bool,
     retry_at: Option<Instant>,
     /// Why the last attempt to connect failed.
@@ -140,17 +143,10 @@ impl Link {
                 self.connected.notify_waiters();
                 tracing::debug!(peer = %self.node, "connected to peer");
                 let mut stop = self.dialer.stop.clone();
-                let why = loop {
-                    let answer = tokio::select! {
-                        answer = answers.message() => answer,
-                        // An open connection means to the peer that this process still runs.
-                        _ = stop.wait_for(|stop| *stop) => break "this node has stopped".to_owned(),
-                    };
-                    match answer {
-                        Ok(Some(envelope)) => self.deliver(envelope),
-                        Ok(None) => break "the peer closed the stream".to_owned(),
-                        Err(status) => break status.message().to_owned(),
-                    }
+                let why = tokio::select! {
+                    why = self.deliver_all(&mut answers) => why,
+                    // An open connection means to the peer that this process still runs.
+                    _ = stop.wait_for(|stop| *stop) => "this node has stopped".to_owned(),
                 };
                 tracing::debug!(peer = %self.node, reason = why, "lost connection to peer");
                 self.broken(generation, &why);
@@ -185,6 +181,17 @@ impl Link {
         Ok(Connected { out, answers: answers.into_inner(), met })
     }
 
+    /// Returns why the answers have ended.
+    async fn deliver_all(&self, answers: &mut Streaming<Envelope>) -> String {
+        loop {
+            match answers.message().await {
+                Ok(Some(envelope)) => self.deliver(envelope),
+                Ok(None) => return "the peer closed the stream".to_owned(),
+                Err(status) => return status.message().to_owned(),
+            }
+        }
+    }
+
     fn deliver(&self, envelope: Envelope) {
         let mut pipe = self.pipe.lock();
         let answer = match envelope.body {
@@ -193,7 +200,8 @@ impl Link {
             None => Err(PeerError::Refused(self.node.to_string(), "an answer without content".into())),
         };
         if let Some(waiter) = pipe.waiting.remove(&envelope.call) {
-            waiter.tell(answer);
+            // A caller that gave up is no error.
+            drop(waiter.send(answer));
         }
     }
 
@@ -205,7 +213,7 @@ impl Link {
         pipe.out = None;
         pipe.retry_at = None;
         for (_, waiter) in pipe.waiting.drain() {
-            waiter.tell(Err(self.unreachable(why)));
+            drop(waiter.send(Err(self.unreachable(why))));
         }
     }
 
@@ -217,49 +225,42 @@ impl Link {
         body: Body,
         timeout: Duration,
     ) -> Result<Body, PeerError> {
-        let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let asking = async {
             let (out, generation) = self.out().await?;
             let short = IdleHeartbeat::of(&body);
             let body = short.map_or(body, Body::IdleHeartbeat);
-            let (waiter, answer) = oneshot::channel();
-            self.wait_for(call, generation, Waiter::Once(waiter))?;
-            let envelope = Envelope { call, group: group_number(group), to, body: Some(body) };
+            let mut call = self.begin_call(generation)?;
+            let envelope = Envelope { call: call.number, group: group_number(group), to, body: Some(body) };
             out.try_send(envelope).map_err(|_| self.unreachable("its send queue is full"))?;
-            match (answer.await, short) {
-                (Ok(Ok(Body::Matched(true))), Some(short)) => Ok(short.matched()),
-                (Ok(answer), _) => answer,
-                (Err(_), _) => Err(self.unreachable("the connection broke")),
+            match (call.answer().await?, short) {
+                (Body::Matched(true), Some(short)) => Ok(short.matched()),
+                (answer, _) => Ok(answer),
             }
         };
         let result = tokio::time::timeout(timeout, asking).await;
-        if !matches!(result, Ok(Ok(_))) {
-            self.pipe.lock().waiting.remove(&call);
-        }
         result.unwrap_or_else(|_| Err(PeerError::Timeout(self.node.to_string(), timeout)))
     }
 
-    /// Sends a request of an append stream, whose answer goes to `place`. Waits while the queue to the peer is
-    /// full. `connection` binds a stream to one connection: `None` takes the present one and returns it.
-    pub(crate) async fn send(
+    /// Sends a request, and leaves the wait for its answer to the caller. Waits while the queue to the peer is full.
+    pub(crate) async fn call(
         self: &Arc<Self>,
-        connection: Option<u64>,
-        envelope: Envelope,
-        place: Option<Place>,
-    ) -> Result<u64, PeerError> {
+        group: GroupId,
+        to: u64,
+        body: Body,
+    ) -> Result<Call, PeerError> {
         let (out, generation) = self.out().await?;
-        if connection.is_some_and(|bound| bound != generation) {
-            return Err(self.unreachable("the connection broke"));
+        let call = self.begin_call(generation)?;
+        let envelope = Envelope { call: call.number, group: group_number(group), to, body: Some(body) };
+        out.send(envelope).await.map_err(|_| self.unreachable("the connection broke"))?;
+        Ok(call)
+    }
+
+    /// Sends a message that has no answer, if the link is connected and its queue has room.
+    pub(crate) fn tell(&self, group: GroupId, body: Body) {
+        let envelope = Envelope { group: group_number(group), body: Some(body), ..Envelope::default() };
+        if let Some(Err(error)) = self.pipe.lock().out.as_ref().map(|out| out.try_send(envelope)) {
+            tracing::trace!(peer = %self.node, %error, "a message without an answer was not sent");
         }
-        let call = envelope.call;
-        if let Some(place) = place {
-            self.wait_for(call, generation, Waiter::Stream(place))?;
-        }
-        if out.send(envelope).await.is_err() {
-            self.pipe.lock().waiting.remove(&call);
-            return Err(self.unreachable("the connection broke"));
-        }
-        Ok(generation)
     }
 
     /// A number for the next request.
@@ -267,13 +268,14 @@ impl Link {
         self.next_call.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn wait_for(&self, call: u64, generation: u64, waiter: Waiter) -> Result<(), PeerError> {
+    fn begin_call(self: &Arc<Self>, generation: u64) -> Result<Call, PeerError> {
         let mut pipe = self.pipe.lock();
         if pipe.generation != generation || pipe.out.is_none() {
             return Err(self.unreachable("the connection broke"));
         }
-        pipe.waiting.insert(call, waiter);
-        Ok(())
+        let (number, (waiter, answer)) = (self.next_call(), oneshot::channel());
+        pipe.waiting.insert(number, waiter);
+        Ok(Call { link: self.clone(), number, answer })
     }
 }
 
@@ -336,7 +338,7 @@ impl Dialer {
         let connected = connect_to(address, &self.identity.credentials).await;
         let (mut client, secret) = connected.map_err(Status::unavailable)?;
         let (out, requests) = mpsc::channel(PIPE_QUEUE);
-        let mut request = Request::new(ReceiverStream::new(requests));
+        let mut request = Request::new(coalesce(requests));
         let metadata = request.metadata_mut();
         let text = |value: &str| {
             value.parse().map_err(|_| Status::invalid_argument("the secret is not plain ASCII"))

@@ -7,6 +7,7 @@ mod caller;
 mod idle_heartbeat;
 mod incarnations;
 mod link;
+mod outgoing;
 mod server;
 #[cfg(test)]
 mod server_test;
@@ -24,7 +25,7 @@ use tonic::metadata::MetadataMap;
 
 pub use caller::ask_address;
 pub use incarnations::{Incarnation, Incarnations};
-pub(crate) use link::{CatchUpBudget, Lane, Link, Links};
+pub(crate) use link::{Call, CatchUpBudget, Lane, Link, Links};
 pub(crate) use server::PeerServer;
 pub use server::answer_non_members;
 pub(crate) use stream::Incoming;
@@ -99,6 +100,11 @@ pub trait PeerHandler: Send + Sync + 'static {
 
     /// Hears of a node of another cluster that has authenticated and expects `expected` at this address. The call is refused.
     fn called_by_other_cluster(&self, _cluster: &str, _expected: NodeId) {}
+
+    /// Whether all nodes understand the messages of the newest format.
+    fn is_upgrade_finished(&self) -> bool {
+        false
+    }
 
     /// Whether this node's disk has room for entries. Without it appends fail as if the node were not reached.
     fn has_room(&self) -> bool {

@@ -1,40 +1,42 @@
 //! The answering end of a pipe: hands requests to the groups they are for.
 
-use std::collections::HashMap;
-use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::{Stream, StreamExt};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, Stream, StreamExt, poll};
 use roomkeeper_net::{Credentials, shared_ticks};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::task::coop::unconstrained;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::incarnations::UrlCheck;
+use super::outgoing::coalesce;
 use super::stream::Caller;
 use super::{
     Incarnations, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header, incarnation_in,
 };
 use crate::group::read_state;
+use crate::heartbeats;
 use crate::registry::{Local, Registry};
 use crate::wire::pb::{self, Envelope, peer_server};
 use crate::wire::{self, Body};
 
-/// Maximum number of requests of one pipe in progress, not counting append streams. At the limit the pipe is not read,
+/// Maximum number of requests of one pipe in progress, not counting appends. At the limit the pipe is not read,
 /// and its caller waits.
 const ANSWERING: usize = 256;
 
-/// Append requests of one stream that may wait for Raft. The caller has at most 64 in flight.
-const APPEND_QUEUE: usize = 128;
+/// The same for appends. A group has one in flight, and at most 64 during a backlog.
+const APPENDING: usize = 4_096;
 
 /// Connections to a node without an identity whose first bytes are waited for.
 const WELCOMING: usize = 64;
@@ -177,12 +179,12 @@ impl peer_server::Peer for PeerServer {
             from,
             server: Self { handler, ..self.clone() },
             out,
-            appends: HashMap::new(),
+            appends: FuturesUnordered::new(),
             answering: Arc::new(Semaphore::new(ANSWERING)),
         };
         tokio::spawn(serving.run(request.into_inner()));
         // Dropped with the connection, also while a request is waited for.
-        let answers = ReceiverStream::new(answers).inspect(move |_| _ = &met);
+        let answers = coalesce(answers).inspect(move |_| _ = &met);
         let mut response = Response::new(Box::pin(answers) as Self::PipeStream);
         response.metadata_mut().insert(header::INCARNATION, self.incarnations.own().0.into());
         Ok(response)
@@ -207,25 +209,30 @@ struct Serving {
     from: Option<NodeId>,
     server: PeerServer,
     out: Out,
-    /// Append streams by group and number.
-    appends: HashMap<(u32, u64), mpsc::Sender<(u64, pb::Append)>>,
+    /// The appends that Raft has not answered yet, each with its call.
+    appends: FuturesUnordered<BoxFuture<'static, (u64, Result<Body, String>)>>,
     answering: Arc<Semaphore>,
 }
 
 impl Serving {
     async fn run(mut self, mut requests: Streaming<Envelope>) {
         let mut stop = self.server.stop.clone();
+        // A closed channel means that the node is gone: stop too.
+        let mut stopped = pin!(stop.wait_for(|stop| *stop).map(drop));
         let mut keep_alive = shared_ticks(KEEP_ALIVE_INTERVAL);
         loop {
             let request = tokio::select! {
-                request = requests.message() => request,
+                request = requests.message(), if self.appends.len() < APPENDING => request,
+                Some((call, answer)) = self.appends.next() => {
+                    send(&self.out, call, answer).await;
+                    continue;
+                }
                 _ = keep_alive.tick(), if self.from.is_some() => {
                     // A full queue has answers that serve as well.
                     drop(self.out.try_send(Ok(Envelope::default())));
                     continue;
                 }
-                // A closed channel means that the node is gone: stop too.
-                _ = stop.wait_for(|stop| *stop) => break,
+                () = &mut stopped => break,
             };
             match request {
                 Ok(Some(envelope)) => self.take(envelope).await,
@@ -241,8 +248,21 @@ impl Serving {
     async fn take(&mut self, envelope: Envelope) {
         let Envelope { call, group, to, body } = envelope;
         match body {
-            Some(Body::Append(append)) if append.stream != 0 => self.append(call, group, to, append).await,
-            Some(Body::AppendEnd(end)) => drop(self.appends.remove(&(group, end.stream))),
+            Some(Body::Append(append)) => {
+                let appended = self.server.append(self.from, group, to, append);
+                self.begin_append(call, appended).await;
+            }
+            Some(Body::IdleHeartbeat(short)) => {
+                let shorten =
+                    move |answer| if answer == short.matched() { Body::Matched(true) } else { answer };
+                let appended = self.server.append(self.from, group, to, short.request());
+                self.begin_append(call, appended.map(move |answer| answer.map(shorten))).await;
+            }
+            Some(Body::AppendEnd(_)) => {}
+            Some(Body::NodeHeartbeat(heartbeat)) if self.from.is_some() => {
+                let following = heartbeats::answer(&self.server.registry, &heartbeat);
+                send(&self.out, call, Ok(Body::Following(following))).await;
+            }
             Some(body) => {
                 // Every other request gets a task, so that a slow answer delays no other.
                 let Ok(place) = self.answering.clone().acquire_owned().await else { return };
@@ -258,37 +278,23 @@ impl Serving {
         }
     }
 
-    /// Hands a request to its append stream, which begins with its first request.
-    async fn append(&mut self, call: u64, group: u32, to: u64, append: pb::Append) {
-        let key = (group, append.stream);
-        if let Err(why) = self.server.room_for(&append) {
-            // The stream ends here, because later entries would not follow the last one of the log.
-            self.appends.remove(&key);
-            return send(&self.out, call, Err(why)).await;
-        }
-        if self.appends.get(&key).is_none_or(mpsc::Sender::is_closed) {
-            self.appends.retain(|_, stream| !stream.is_closed());
-            match self.server.member(self.from, group, to) {
-                Ok(local) => {
-                    let (requests, waiting) = mpsc::channel(APPEND_QUEUE);
-                    self.appends.insert(key, requests);
-                    tokio::spawn(append_stream(local, waiting, self.out.clone()));
-                }
-                Err(why) => return send(&self.out, call, Err(why)).await,
-            }
-        }
-        if let Some(stream) = self.appends.get(&key)
-            && stream.send((call, append)).await.is_err()
-        {
-            // The stream ended with a conflict, a higher vote or an error that its caller was told of.
-            send(&self.out, call, Err("the append stream has ended".to_owned())).await;
+    /// The first poll queues an append for its group. Polling it here, regardless of the task's budget, keeps the order of arrival.
+    async fn begin_append(
+        &mut self,
+        call: u64,
+        appended: impl Future<Output = Result<Body, String>> + Send + 'static,
+    ) {
+        let mut appended = appended.map(move |answer| (call, answer)).boxed();
+        match poll!(unconstrained(&mut appended)) {
+            Poll::Ready((call, answer)) => send(&self.out, call, answer).await,
+            Poll::Pending => self.appends.push(appended),
         }
     }
 }
 
 impl PeerServer {
     /// The replica that a request is for.
-    fn member(&self, from: Option<NodeId>, group: u32, to: u64) -> Result<Local, String> {
+    fn member(&self, from: Option<NodeId>, group: u32, to: u64) -> Result<Arc<Local>, String> {
         if from.is_none() {
             return Err("only members may take part in a group".to_owned());
         }
@@ -308,29 +314,29 @@ impl PeerServer {
         }
     }
 
-    async fn append_once(
+    /// Hands an append to its replica, and waits for the answer.
+    fn append(
         &self,
         from: Option<NodeId>,
         group: u32,
         to: u64,
         append: pb::Append,
-    ) -> Result<Body, String> {
-        self.room_for(&append)?;
-        let local = self.member(from, group, to)?;
-        let request = wire::append_in(append).map_err(|error| error.to_string())?;
-        let result = local.raft.append_entries(request).await.map_err(|error| error.to_string())?;
-        Ok(Body::Appended(wire::appended_out(result)))
+    ) -> impl Future<Output = Result<Body, String>> + use<> {
+        let local = self.room_for(&append).and_then(|()| self.member(from, group, to));
+        async move {
+            let local = local?;
+            if append.stream != 0 {
+                local.followers.lock().replicated = append.replicated;
+            }
+            let request = wire::append_in(append).map_err(|error| error.to_string())?;
+            Ok(Body::Appended(wire::appended_out(local.append(request).await?)))
+        }
     }
 
     async fn answer(&self, from: Option<NodeId>, group: u32, to: u64, body: Body) -> Result<Body, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         match body {
             Body::Ask(body) => self.handler.handle(from, body).await.map(Body::Answered),
-            Body::Append(append) => self.append_once(from, group, to, append).await,
-            Body::IdleHeartbeat(short) => {
-                let answer = self.append_once(from, group, to, short.request()).await?;
-                Ok(if answer == short.matched() { Body::Matched(true) } else { answer })
-            }
             Body::Vote(vote) => {
                 let local = self.member(from, group, to)?;
                 may_vote(&local).await?;
@@ -374,35 +380,6 @@ async fn may_vote(local: &Local) -> Result<(), String> {
     match has_log.await.map_err(|error| error.to_string())? {
         true => Ok(()),
         false => Err(format!("the log of {} is empty, it does not vote", local.replica)),
-    }
-}
-
-/// Feeds Raft's pipelined append and returns its answers in order.
-pub(super) async fn append_stream(local: Local, waiting: mpsc::Receiver<(u64, pb::Append)>, out: Out) {
-    let (calls, mut asked) = mpsc::channel(APPEND_QUEUE);
-    let followers = local.followers.clone();
-    let requests = ReceiverStream::new(waiting).filter_map(move |(call, append)| {
-        followers.lock().replicated = append.replicated;
-        let calls = calls.clone();
-        async move {
-            let request = wire::append_in(append);
-            // Kept in step with the answers: one call number for each request that Raft gets.
-            let sent = calls.send((call, request.as_ref().err().map(io::Error::to_string))).await;
-            request.ok().filter(|_| sent.is_ok())
-        }
-    });
-    // It ends with a conflict, or when the replica stops, while further requests are in progress: each of them is told.
-    let mut answers = Box::pin(local.raft.stream_append(requests).fuse());
-    while let Some((call, unreadable)) = asked.recv().await {
-        let answer = match unreadable {
-            Some(why) => Err(why),
-            None => match answers.next().await {
-                Some(Ok(result)) => Ok(Body::Appended(wire::appended_out(result))),
-                Some(Err(fatal)) => Err(fatal.to_string()),
-                None => Err("the append stream has ended".to_owned()),
-            },
-        };
-        send(&out, call, answer).await;
     }
 }
 

@@ -8,6 +8,7 @@ mod checkpoints;
 mod damage;
 mod floods;
 mod groups;
+mod idle;
 mod inherit;
 mod reads;
 mod removal;

@@ -8,7 +8,9 @@ use futures::future::select_ok;
 use futures::{FutureExt, poll};
 use roomkeeper_types::NodeId;
 
-use crate::support::{Cluster, Flow, PATIENCE, elect, eventually, switch_to_a_shard};
+use crate::support::{
+    Cluster, Flow, PATIENCE, elect, eventually, leader_after_heartbeats, switch_to_a_shard,
+};
 
 /// A leader that was suspended finds such acks in its sockets. The followers may have elected another leader since they sent them.
 #[tokio::test(flavor = "multi_thread")]
@@ -56,6 +58,25 @@ async fn acks_of_earlier_requests_do_not_confirm_a_read() {
         !matches!(answer, Ok(Ok(_))),
         "confirmed, though no follower has heard from the leader since the read began"
     );
+}
+
+/// All earlier answers to node heartbeats have confirmed the leader, and its ownership has not run out.
+#[tokio::test(flavor = "multi_thread")]
+async fn answers_to_node_heartbeats_do_not_confirm_a_read() {
+    let cluster = Cluster::new();
+    let mut valves = Vec::new();
+    for node in 1..=3 {
+        valves.push(cluster.valve(NodeId(node)).await);
+    }
+    let mut nodes = cluster.begin(&[1, 2, 3]).await;
+    switch_to_a_shard(&mut nodes).await;
+    elect(&nodes).await;
+    let group = &nodes[leader_after_heartbeats(&nodes).await.0].group;
+    tokio::time::timeout(PATIENCE, group.lazy_read_index()).await.unwrap().unwrap();
+
+    valves.iter().for_each(|valve| valve.set(Flow::AnswersOnly));
+    let read = select_ok([group.read_index().boxed(), group.lazy_read_index().boxed()]);
+    assert!(!matches!(tokio::time::timeout(Duration::from_secs(1), read).await, Ok(Ok(_))));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -156,6 +156,10 @@ impl PeerHandler for Handler {
     fn address(&self, node: NodeId) -> Option<String> {
         [&self.0.valves, &self.0.addresses].iter().find_map(|known| known.read().get(&node).cloned())
     }
+
+    fn is_upgrade_finished(&self) -> bool {
+        true
+    }
 }
 
 pub(crate) struct Cluster {
