@@ -134,6 +134,46 @@ async fn log_database_with_a_damaged_first_block_is_set_aside_and_the_node_rebui
     .await;
 }
 
+/// A power cut takes the newest marks, and the disk loses the entries that they covered.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tail_lost_together_with_its_marks_is_found_by_the_memory_of_peers() {
+    let rooms = rooms(16);
+    let mut sites = three_with(&rooms).await;
+    let log = sites[1].data_dir().join("log");
+    // The marks first, so that they claim no entry behind the cut.
+    let marks = fs::read(log.join("marks")).unwrap();
+    let wal = largest(&log.join("db"), ".log");
+    let wal_bytes = wal.metadata().unwrap().len();
+    {
+        let nodes: Vec<&Node> = sites.iter().map(Site::node).collect();
+        for room in &rooms {
+            publish_for_sure(&nodes, room, "second").await;
+        }
+        until_equal(&nodes, &rooms, Offset(3)).await;
+        until_remembered(&sites[0], nodes[1]).await;
+        until_remembered(&sites[2], nodes[1]).await;
+    }
+    // Rows are not flushed yet, whereas a stop would flush them.
+    let crashed = tempfile::tempdir().unwrap();
+    copy_dir(&sites[1].data_dir().join("data"), crashed.path());
+    sites[1].stop().await;
+    fs::remove_dir_all(sites[1].data_dir().join("data")).unwrap();
+    copy_dir(crashed.path(), &sites[1].data_dir().join("data"));
+    fs::write(log.join("marks"), marks).unwrap();
+    fs::File::options().write(true).open(wal).unwrap().set_len(wal_bytes).unwrap();
+
+    sites[1].start(Start::Existing).await;
+    let nodes: Vec<&Node> = sites.iter().map(Site::node).collect();
+    until(|| {
+        let events = format!("{:?}", nodes[1].events(0));
+        if quarantined(nodes[1]) > 0 && events.contains("remembers entry") { Ok(()) } else { Err(events) }
+    })
+    .await;
+    until_ready(&nodes).await;
+    until_equal(&nodes, &rooms, Offset(3)).await;
+    stop_all(sites).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_copy_of_a_directory_is_found_by_the_memory_of_peers() {
     let rooms = rooms(16);
