@@ -18,7 +18,6 @@ const FULL_COMMANDS: usize = 64;
 const WAIT_MAX: Duration = Duration::from_millis(40);
 /// A shorter pause is left out: the node has CPU time to spare.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// An entry with this many commands would not become cheaper by growing.
 const LARGE_COMMANDS: usize = 128;
 
@@ -56,7 +55,8 @@ impl Round {
     /// The end of the pause that follows this round, if it needs one.
     fn pause_end(&self, busy_time: fn() -> Duration) -> Option<Instant> {
         let full = self.full.filter(|_| !self.has_large_entry)?;
-        let pause = busy_time().saturating_sub(full.busy_time).min(PAUSE_MAX);
+        // A worker reports its time only now and then, so the difference may include some from before the round.
+        let pause = busy_time().saturating_sub(full.busy_time).min(full.since.elapsed());
         (pause >= PAUSE_MIN).then(|| (Instant::now() + pause).min(full.since + WAIT_MAX))
     }
 }
@@ -188,7 +188,7 @@ mod tests {
     async fn pause_follows_only_a_full_round_of_small_entries_that_kept_the_runtime_busy() {
         let cases = [
             ("busy", &[16; 4][..], 8, 8, 8),
-            ("very busy", &[16; 4], 5, 30, 20),
+            ("a late report", &[16; 4], 5, 30, 5),
             ("near the bound", &[16; 4], 35, 35, 5),
             ("a slow disk or a far link", &[16; 4], 30, 1, 0),
             ("a lone publish", &[1], 8, 8, 0),
