@@ -258,7 +258,9 @@ impl Link {
     /// Sends a message that has no answer, if the link is connected and its queue has room.
     pub(crate) fn tell(&self, group: GroupId, body: Body) {
         let envelope = Envelope { group: group_number(group), body: Some(body), ..Envelope::default() };
-        if let Some(Err(error)) = self.pipe.lock().out.as_ref().map(|out| out.try_send(envelope)) {
+        if let Some(out) = &self.pipe.lock().out
+            && let Err(error) = out.try_send(envelope)
+        {
             tracing::trace!(peer = %self.node, %error, "a message without an answer was not sent");
         }
     }

@@ -3,6 +3,7 @@
 //! Requests go from the node that opened the stream to the other; a pair of nodes has streams both ways.
 //! Nothing is retried here: a request whose stream breaks fails at once, and Raft tries again.
 
+mod appends;
 mod caller;
 mod idle_heartbeat;
 mod incarnations;

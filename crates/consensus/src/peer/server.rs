@@ -2,23 +2,21 @@
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, Stream, StreamExt, poll};
+use futures::{FutureExt, Stream, StreamExt};
 use roomkeeper_net::{Credentials, shared_ticks};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::task::coop::unconstrained;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::appends::Appends;
 use super::incarnations::UrlCheck;
 use super::outgoing::coalesce;
 use super::stream::Caller;
@@ -179,7 +177,7 @@ impl peer_server::Peer for PeerServer {
             from,
             server: Self { handler, ..self.clone() },
             out,
-            appends: FuturesUnordered::new(),
+            appends: Appends::default(),
             answering: Arc::new(Semaphore::new(ANSWERING)),
         };
         tokio::spawn(serving.run(request.into_inner()));
@@ -209,8 +207,7 @@ struct Serving {
     from: Option<NodeId>,
     server: PeerServer,
     out: Out,
-    /// The appends that Raft has not answered yet, each with its call.
-    appends: FuturesUnordered<BoxFuture<'static, (u64, Result<Body, String>)>>,
+    appends: Appends,
     answering: Arc<Semaphore>,
 }
 
@@ -223,7 +220,7 @@ impl Serving {
         loop {
             let request = tokio::select! {
                 request = requests.message(), if self.appends.len() < APPENDING => request,
-                Some((call, answer)) = self.appends.next() => {
+                Some((call, answer)) = self.appends.next_answer() => {
                     send(&self.out, call, answer).await;
                     continue;
                 }
@@ -250,13 +247,13 @@ impl Serving {
         match body {
             Some(Body::Append(append)) => {
                 let appended = self.server.append(self.from, group, to, append);
-                self.begin_append(call, appended).await;
+                self.appends.begin(group, call, appended).await;
             }
             Some(Body::IdleHeartbeat(short)) => {
                 let shorten =
                     move |answer| if answer == short.matched() { Body::Matched(true) } else { answer };
                 let appended = self.server.append(self.from, group, to, short.request());
-                self.begin_append(call, appended.map(move |answer| answer.map(shorten))).await;
+                self.appends.begin(group, call, appended.map(move |answer| answer.map(shorten))).await;
             }
             Some(Body::AppendEnd(_)) => {}
             Some(Body::NodeHeartbeat(heartbeat)) if self.from.is_some() => {
@@ -275,19 +272,6 @@ impl Serving {
                 });
             }
             None => send(&self.out, call, Err("a request without content".to_owned())).await,
-        }
-    }
-
-    /// The first poll queues an append for its group. Polling it here, regardless of the task's budget, keeps the order of arrival.
-    async fn begin_append(
-        &mut self,
-        call: u64,
-        appended: impl Future<Output = Result<Body, String>> + Send + 'static,
-    ) {
-        let mut appended = appended.map(move |answer| (call, answer)).boxed();
-        match poll!(unconstrained(&mut appended)) {
-            Poll::Ready((call, answer)) => send(&self.out, call, answer).await,
-            Poll::Pending => self.appends.push(appended),
         }
     }
 }
