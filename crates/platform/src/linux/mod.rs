@@ -5,7 +5,7 @@ mod memory;
 mod usage;
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -15,6 +15,7 @@ use nix::fcntl::{OFlag, PosixFadviseAdvice, posix_fadvise, posix_fallocate};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use socket2::SockRef;
 
+use crate::UNCACHED_ALIGNMENT;
 use container::ContainerMemory;
 pub use memory::usable_memory_bytes;
 pub use usage::{children, cpu_time, open_files, resident_bytes};
@@ -61,6 +62,16 @@ pub fn open_uncached(path: &Path) -> io::Result<File> {
         }
         opened => opened,
     }
+}
+
+/// Checks that the file system takes writes which bypass the kernel's cache. Creates the file `probe`, and removes it. Blocks.
+pub fn check_direct_io(probe: &Path) -> io::Result<()> {
+    let buffer = vec![0; 2 * UNCACHED_ALIGNMENT];
+    let aligned = &buffer[buffer.as_ptr().align_offset(UNCACHED_ALIGNMENT)..][..UNCACHED_ALIGNMENT];
+    File::create(probe)?;
+    let file = File::options().write(true).custom_flags(OFlag::O_DIRECT.bits()).open(probe);
+    fs::remove_file(probe)?;
+    file?.write_all(aligned)
 }
 
 /// Makes a TCP socket writable only while it holds fewer unsent bytes than this.

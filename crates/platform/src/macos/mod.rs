@@ -79,6 +79,11 @@ pub fn open_uncached(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+/// Always fails: only Linux writes past the kernel's cache.
+pub fn check_direct_io(_probe: &Path) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Makes a TCP socket writable only while it holds fewer unsent bytes than this.
 pub fn limit_unsent(socket: &impl AsFd, bytes: u32) -> io::Result<()> {
     let socket = socket.as_fd().as_raw_fd();

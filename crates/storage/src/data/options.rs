@@ -62,6 +62,8 @@ const LEVEL_ZERO_FILES: i32 = 12;
 const FILE_PER_TABLE: &str = "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}";
 /// Indexes hold real keys. A shortened one lies between two rooms, and its block would be measured as garbage in that gap.
 const EXACT_INDEX: &str = "block_based_table_factory={index_shortening=kNoShortening}";
+/// Most new tables are not read soon. Their pages would cost the kernel's time, and displace those that are.
+const DIRECT_IO: &str = "use_direct_io_for_flush_and_compaction=true;use_direct_io_for_compaction_reads=true";
 /// Tables that one compaction below level 0 should read. RocksDB's default, 25, would not fit into a full disk's reserve.
 const COMPACTION_TABLES: u64 = 4;
 /// When a view ends, RocksDB would rewrite each table that reached the last level unmerged, only to reset its sequence numbers.
@@ -94,8 +96,12 @@ impl DataOptions {
         self.write_cache_bytes * FULL_CACHES_MAX / replicas.max(FULL_CACHES_MAX)
     }
 
-    pub(super) fn database(&self) -> Options {
+    /// `has_direct_io`: whether flushes and compactions may bypass the page cache.
+    pub(super) fn database(&self, has_direct_io: bool) -> Options {
         let mut options = rocks::database_options(self.open_tables_max, self.threads);
+        if has_direct_io {
+            options = options.get_options_from_string(DIRECT_IO).expect("RocksDB knows these options");
+        }
         options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
         options.set_db_write_buffer_size(self.unflushed_bytes);
         options.set_atomic_flush(true);

@@ -1,18 +1,19 @@
 //! The data database of a node and the replicas that have a store in it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
+use std::{fmt, fs};
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DEFAULT_COLUMN_FAMILY_NAME, Options, ReadOptions,
     WriteBatch, WriteOptions,
 };
+use roomkeeper_platform::check_direct_io;
 use roomkeeper_types::ReplicaId;
 use tokio::time::Instant;
 
@@ -90,7 +91,7 @@ impl DataStore {
                 .set_disable_auto_compactions(keys::replica_of_family(name).is_some_and(|it| damage.has(it)));
             ColumnFamilyDescriptor::new(name, options)
         });
-        let db = rocks::open(path, &options.database(), families.collect())?;
+        let db = rocks::open(path, &options.database(has_direct_io(path)), families.collect())?;
         let database = Database {
             db: DbWithHandles::new(db, &names),
             options,
@@ -256,6 +257,12 @@ impl DataStore {
     pub(super) fn database(&self) -> &Database {
         &self.database
     }
+}
+
+/// A full disk fails this check too, and its database must still open.
+fn has_direct_io(folder: &Path) -> bool {
+    let checked = fs::create_dir_all(folder).and_then(|()| check_direct_io(&folder.join("direct-io-probe")));
+    checked.inspect_err(|error| tracing::debug!(%error, "tables are written through the page cache")).is_ok()
 }
 
 impl Drop for Database {

@@ -428,3 +428,17 @@ fn database_open_twice_is_refused_with_the_reason() {
     let refused = DataStore::open(dir.path()).unwrap_err().to_string();
     assert!(refused.contains("another process uses it"), "{refused}");
 }
+
+#[test]
+fn tables_bypass_the_page_cache_where_the_file_system_allows_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let is_allowed = roomkeeper_platform::check_direct_io(&dir.path().join("probe")).is_ok();
+    drop(store(dir.path()));
+    let mut names = files(dir.path(), "");
+    assert!(!names.iter().any(|name| name.to_string_lossy().ends_with("probe")), "{names:?}");
+    names.retain(|name| name.to_string_lossy().contains("OPTIONS-"));
+    let options = std::fs::read_to_string(names.last().unwrap()).unwrap();
+    for option in ["use_direct_io_for_flush_and_compaction", "use_direct_io_for_compaction_reads"] {
+        assert!(options.contains(&format!("{option}={is_allowed}")), "{option}");
+    }
+}
