@@ -81,8 +81,8 @@ fn count(lines: &[Value], kind: &str) -> usize {
     lines.iter().filter(|line| line.get(kind).is_some()).count()
 }
 
-/// Decodes a block of a table, if one begins here: its size as a varint, then LZ4 sequences.
-fn decompress(bytes: &[u8]) -> Option<Vec<u8>> {
+/// Decodes LZ4 sequences into `out`, until it has `size` bytes.
+fn decompress(bytes: &[u8], size: usize, out: &mut Vec<u8>) -> Option<()> {
     fn length(input: &mut impl Iterator<Item = usize>, mut length: usize) -> Option<usize> {
         let mut has_more = length == 15;
         while has_more {
@@ -91,16 +91,14 @@ fn decompress(bytes: &[u8]) -> Option<Vec<u8>> {
         }
         Some(length)
     }
-    let digits = 1 + bytes.iter().take(3).position(|byte| *byte < 128)?;
-    let size = bytes[..digits].iter().rev().fold(0, |size, byte| size << 7 | usize::from(byte & 127));
-    let (mut input, mut out) = (bytes[digits..].iter().map(|byte| usize::from(*byte)), Vec::new());
+    let mut input = bytes.iter().map(|byte| usize::from(*byte));
     loop {
         let token = input.next()?;
         for _ in 0..length(&mut input, token >> 4)? {
             out.push(input.next()? as u8);
         }
         if out.len() >= size {
-            return (out.len() == size).then_some(out);
+            return (out.len() == size).then_some(());
         }
         let distance = Some(input.next()? | input.next()? << 8).filter(|distance| *distance > 0)?;
         let from = out.len().checked_sub(distance)?;
@@ -108,6 +106,23 @@ fn decompress(bytes: &[u8]) -> Option<Vec<u8>> {
             out.push(out[at]);
         }
     }
+}
+
+/// Decodes a block of a table, if one begins here: its size as a varint, then LZ4 sequences.
+fn table_block(bytes: &[u8]) -> Option<Vec<u8>> {
+    let digits = 1 + bytes.iter().take(3).position(|byte| *byte < 128)?;
+    let size = bytes[..digits].iter().rev().fold(0, |size, byte| size << 7 | usize::from(byte & 127));
+    let mut block = Vec::new();
+    decompress(&bytes[digits..], size, &mut block).map(|()| block)
+}
+
+/// Decodes as much as is left of a compressed block of messages, if one begins here. A log may divide it, or overwrite its end.
+fn message_block(bytes: &[u8]) -> Option<Vec<u8>> {
+    let [2, 0, 0, high, low, sequences @ ..] = bytes else { return None };
+    let mut block = Vec::new();
+    let size = usize::from(u16::from_be_bytes([*high, *low]));
+    let is_whole = decompress(&sequences[..sequences.len().min(2 * size)], size, &mut block).is_some();
+    (is_whole || !block.is_empty()).then_some(block)
 }
 
 /// The files below `dir` that have the text, in plain or in a compressed block at any position.
@@ -125,9 +140,13 @@ pub(crate) fn files_where(dir: &Path, is_match: &mut dyn FnMut(&[u8]) -> bool) -
             // A running node may have replaced it with a file that is not listed.
             let Ok(bytes) = std::fs::read(&path) else { return vec![path] };
             let is_table = path.extension().is_some_and(|end| end == "sst");
-            let mut blocks = (0..bytes.len()).filter_map(|at| decompress(&bytes[at..]));
+            let mut blocks = (0..bytes.len()).filter_map(|at| table_block(&bytes[at..]));
+            let mut has_match = |bytes: &[u8]| {
+                is_match(bytes)
+                    || (0..bytes.len()).filter_map(|at| message_block(&bytes[at..])).any(|it| is_match(&it))
+            };
             found.extend(
-                (is_match(&bytes) || is_table && blocks.any(|block| is_match(&block))).then_some(path),
+                (has_match(&bytes) || is_table && blocks.any(|block| has_match(&block))).then_some(path),
             );
         }
     }
@@ -210,6 +229,33 @@ async fn erased_text_leaves_the_files_of_all_nodes_though_one_is_killed() {
         assert_eq!(files_with(&cluster.data_dir(node), SECRET), Vec::<PathBuf>::new());
         assert!(!files_with(&cluster.data_dir(node).join("data"), OTHER).is_empty());
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erased_text_leaves_the_compressed_blocks_of_the_log_and_the_heap() {
+    let mut cluster = Cluster::start_with_settings(Setup::plain(1), &ONE_NODE).await.unwrap();
+    for (user, text) in [("ann", SECRET), ("bob", OTHER)] {
+        let message = |_| json!({ "id": MessageId::generate(), "data": text.repeat(20) });
+        let publish = json!({ "room": "busy", "messages": Vec::from_iter((0..50).map(message)) });
+        connect(&cluster, user).await.ok("publish", publish).await.unwrap();
+    }
+    cluster.change_settings(&[("ROOMKEEPER_DISK_SCRUB_INTERVAL", "3s")], true);
+    cluster.stop(0).await.unwrap();
+    for folder in ["data", "log"] {
+        let mut is_in_block = |bytes: &[u8]| {
+            let mut blocks = (0..bytes.len()).filter_map(|at| message_block(&bytes[at..]));
+            blocks.any(|block| String::from_utf8_lossy(&block).contains(SECRET))
+        };
+        let files = files_where(&cluster.data_dir(0).join(folder), &mut is_in_block);
+        assert!(!files.is_empty(), "the search finds no compressed block in {folder}");
+    }
+    cluster.start_node(0).await.unwrap();
+
+    run(&cluster, &["user", "erase", "ann", "--yes"]).await;
+    wait_until_scrubbed(&cluster, 0).await;
+    let items = history(&mut connect(&cluster, "bob").await, "busy").await;
+    assert!(items[..50].iter().all(|item| item["redacted"] == true));
+    assert!(items[50..100].iter().all(|item| item["data"] == OTHER.repeat(20)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

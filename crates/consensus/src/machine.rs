@@ -21,16 +21,17 @@ use crate::barrier::{LastBarrier, is_barrier};
 use crate::disk_threads;
 use crate::format;
 use crate::log_store::LogStore;
-use crate::raft_types::{LogId, SnapshotMeta, StoredMembership, Types, position};
+use crate::raft_types::{LogId, Payload, SnapshotMeta, StoredMembership, Types, position};
 use crate::snapshot::{SnapshotData, export};
 use crate::write_retry::WriteRetry;
 
 /// Key of a group's own row: what is applied. Table 0x00 is the adapter's; machines write other tables.
 pub(crate) const APPLIED_KEY: &[u8] = &[0x00, 0x01];
 
-/// Most entries applied in one atomic write. Bounds the memory of a run; entries are bounded at 1 MiB each
-/// and are mostly far smaller.
+/// Most entries applied in one atomic write.
 const RUN_ENTRIES: usize = 64;
+/// A run ends once its entries have this size before compression, which bounds its memory.
+const RUN_BYTES: usize = 1 << 20;
 
 /// Larger runs are applied on a disk thread at once. With hundreds of ids, one lookup usually needs the disk, and the run would
 /// begin again.
@@ -99,6 +100,11 @@ pub trait Machine: Send + 'static {
 
     /// Applies a run of entries, in order.
     fn apply(&mut self, store: &ReplicaStore, entries: &[Committed]) -> Result<Run, RowsError>;
+
+    /// The size of a command before compression, which decides where and how soon it is applied.
+    fn plain_len(&self, payload: &[u8]) -> usize {
+        payload.len()
+    }
 }
 
 /// What a replica has applied, in memory.
@@ -163,8 +169,8 @@ impl MachineAdapter {
     }
 
     /// Has the machine apply entries: on this thread if they are small and all rows are in memory, as they nearly always are.
-    async fn run_machine(&self, entries: Vec<Committed>) -> io::Result<Run> {
-        if payload_bytes(&entries) <= INLINE_BYTES_MAX {
+    async fn run_machine(&self, entries: Vec<Committed>, bytes: usize) -> io::Result<Run> {
+        if bytes <= INLINE_BYTES_MAX {
             match from_memory(|| self.machine.lock().apply(&self.store, &entries)) {
                 Err(RowsError::NotInMemory) => {}
                 run => return run.map_err(io::Error::other),
@@ -173,6 +179,18 @@ impl MachineAdapter {
         let (machine, store) = (self.machine.clone(), self.store.clone());
         let run = disk_threads::run(move || machine.lock().apply(&store, &entries)).await?;
         run.map_err(io::Error::other)
+    }
+
+    /// How many of these entries the next run has. It ends with a barrier, or when it is full.
+    fn run_len(&self, entries: &[EntryResponder<Types>]) -> usize {
+        let (machine, mut bytes) = (self.machine.lock(), 0);
+        let last = entries.iter().position(|(entry, _)| {
+            if let EntryPayload::Normal(Payload::Loaded(payload)) = &entry.payload {
+                bytes += machine.plain_len(payload);
+            }
+            is_barrier(entry) || bytes >= RUN_BYTES
+        });
+        last.map_or(entries.len(), |place| place + 1)
     }
 
     /// Only the last entry may be a barrier.
@@ -206,9 +224,10 @@ impl MachineAdapter {
         if committed.is_empty() {
             return Ok(());
         }
+        let bytes = plain_bytes(&**self.machine.lock(), &committed);
         // An owner proposes its next batch when this one is applied, so the delay reaches the publishers.
-        self.throttle.admit(&self.store, payload_bytes(&committed)).await?;
-        let Run { mut writes, mut replies, after } = self.run_machine(committed).await?;
+        self.throttle.admit(&self.store, bytes).await?;
+        let Run { mut writes, mut replies, after } = self.run_machine(committed, bytes).await?;
         assert_eq!(replies.len(), responders.len(), "a machine answers every entry");
         if sabotage::is(Bug::FollowerLosesValue) && responders.iter().all(Option::is_none) {
             writes.retain(|write| !is_first_message(write));
@@ -241,8 +260,8 @@ fn is_first_message(write: &Write) -> bool {
     matches!(write, Write::Insert(key, _) if read_message_key(key).is_some_and(|(_, offset)| offset == Offset::FIRST))
 }
 
-fn payload_bytes(entries: &[Committed]) -> usize {
-    entries.iter().flat_map(|entry| &entry.payload).map(Bytes::len).sum()
+fn plain_bytes(machine: &dyn Machine, entries: &[Committed]) -> usize {
+    entries.iter().flat_map(|entry| &entry.payload).map(|payload| machine.plain_len(payload)).sum()
 }
 
 /// Writes rows: on this thread, unless they are many or that had to wait for the disk.
@@ -306,8 +325,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
             let mut run: Vec<_> = chunk.into_iter().collect::<io::Result<_>>()?;
             while !run.is_empty() {
                 let complete = self.log.load_commands(&mut run).await?;
-                let barrier = run[..complete].iter().position(|(entry, _)| is_barrier(entry));
-                let rest = run.split_off(barrier.map_or(complete, |place| place + 1));
+                let rest = run.split_off(self.run_len(&run[..complete]));
                 self.apply_run(run).await?;
                 run = rest;
             }

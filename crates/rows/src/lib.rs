@@ -1,5 +1,6 @@
 //! Ordered rows: the interface between the state machines and their store. Neither side depends on the other.
 
+pub mod block;
 mod garbage;
 pub mod keys;
 mod mem;

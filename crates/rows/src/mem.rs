@@ -34,6 +34,7 @@ impl MemRows {
                 Write::DeleteRange(from, to) => {
                     self.rows.retain(|key, _| key < from || key >= to);
                 }
+                Write::OfferBlock(..) => {}
             }
         }
     }

@@ -4,6 +4,8 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
+use crate::block::CompressedBlock;
+
 /// Reading rows failed. Never "nothing there": the caller must stop, not go on without them.
 #[derive(Debug, thiserror::Error)]
 pub enum RowsError {
@@ -76,4 +78,7 @@ pub enum Write {
     Delete(Bytes),
     /// Remove the rows from the first key (inclusive) to the second (exclusive). The range has all messages of a life or none.
     DeleteRange(Bytes, Bytes),
+    /// Changes no row, but offers a block that begins with the message under this key. The store keeps the block as it is if it is about to
+    /// write exactly these messages.
+    OfferBlock(Bytes, Box<CompressedBlock>),
 }

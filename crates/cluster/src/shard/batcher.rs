@@ -442,7 +442,7 @@ impl Batcher {
         let unknown = |why: String| Err(ProposeError::Unknown(why));
         let answer = tokio::select! {
             biased;
-            answer = self.group.propose(self.epoch, batch.encode()) => answer,
+            answer = self.group.propose(self.epoch, batch.encode_entry(self.epoch)) => answer,
             () = given_up(&self.ended) => unknown("ownership ended before it was known to be committed".to_owned()),
             () = tokio::time::sleep(self.answer_timeout) => {
                 tracing::warn!(epoch = %self.epoch, timeout = ?self.answer_timeout, "batch got no answer");

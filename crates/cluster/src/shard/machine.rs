@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run, forget_trims, mark_for_scrub, mark_trim};
 use roomkeeper_room::garbage::{removed_ranges, trimmed_ranges};
 use roomkeeper_room::{
-    Applier, CommandError, Effect, IdFilter, Outcome, Rows, RowsError, StoredBatch, Table, Write,
+    Applier, Batch, CommandError, Effect, IdFilter, Outcome, Rows, RowsError, StoredBatch, Table, Write,
 };
 use roomkeeper_storage::{Extent, ReplicaStore, is_memory_only};
 use roomkeeper_telemetry::Histogram;
@@ -181,6 +181,10 @@ impl Machine for ShardMachine {
         };
         Ok(Run { writes, replies, after: Some(Box::new(after)) })
     }
+
+    fn plain_len(&self, payload: &[u8]) -> usize {
+        Batch::plain_len(payload)
+    }
 }
 
 pub(crate) fn put_stamp(time: Timestamp) -> Write {
@@ -208,9 +212,7 @@ pub fn read_stamp<R: Rows>(rows: &R) -> Result<Option<Timestamp>, RowsError> {
 #[cfg(test)]
 mod tests {
     use roomkeeper_room::message_log::keys::message;
-    use roomkeeper_room::{
-        Batch, Command, Create, Delete, Due, DueKind, MemRows, Quotas, RoomOptions, Rules,
-    };
+    use roomkeeper_room::{Command, Create, Delete, Due, DueKind, MemRows, Quotas, RoomOptions, Rules};
     use roomkeeper_storage::from_memory;
     use roomkeeper_types::{Epoch, LifeId, Offset, RoomName};
 

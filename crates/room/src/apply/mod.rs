@@ -15,7 +15,7 @@ pub(crate) mod run;
 mod succession;
 mod sweep;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use roomkeeper_rows::keys::KeyRange;
 use roomkeeper_sabotage::{self as sabotage, Bug};
@@ -27,6 +27,7 @@ use roomkeeper_types::{
 
 pub use outcome::{Effect, Outcome, Refusal};
 
+use crate::entry::codec::CarriedBatch;
 use crate::entry::command::{
     Batch, Command, Create, Delete, Forward, NewMessage, PayloadKind, Publish, RoomOptions, Rules,
 };
@@ -147,21 +148,22 @@ impl<'r, R: Rows> Applier<'r, R> {
         batch: Batch,
         effects: &mut Vec<Effect>,
     ) -> Result<Vec<Outcome>, RowsError> {
-        let digests: Vec<_> = batch.digests().collect();
-        self.apply_with_digests(at, batch, &digests, effects)
+        let digests = batch.digests().collect();
+        self.apply_carried(at, CarriedBatch { batch, digests, rows: VecDeque::new() }, effects)
     }
 
-    /// As [`Applier::apply`], with the digests of the batch's publishes.
-    pub(crate) fn apply_with_digests(
+    /// As [`Applier::apply`], with what the entry carries.
+    pub(crate) fn apply_carried(
         &mut self,
         at: LogPosition,
-        batch: Batch,
-        mut digests: &[Digest],
+        CarriedBatch { batch, digests, rows }: CarriedBatch,
         effects: &mut Vec<Effect>,
     ) -> Result<Vec<Outcome>, RowsError> {
+        let mut digests = &digests[..];
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (batch.quotas, false);
         run.rules = batch.rules;
+        run.writes.begin_entry(rows);
         let mut budget = EntryBudget::default();
         let outcomes = self.apply_each(at, batch.time, batch.commands, |applier, stamp, command| {
             let own = digests.split_off(..command.digest_count()).expect("each message has a digest");
@@ -199,6 +201,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             let life = LifeId { shard: self.shard, index: at.index.get().wrapping_add(shift), ordinal };
             let hold = HoldId { index: at.index.get(), ordinal };
             self.overlay.run().meter.begin_command();
+            self.overlay.run().writes.begin_command(ordinal);
             let decided = apply(self, Stamp { epoch: at.epoch, time, life, hold }, command);
             outcomes.push(match decided {
                 Ok(outcome) => outcome,

@@ -79,9 +79,6 @@ impl MessageLog {
     }
 
     /// Appends messages, whose offsets continue from `room.next`, indexes their ids and advances the room's counters.
-    ///
-    /// The returned payloads are slices of the stored values, so a subscriber's copy does not keep a whole log entry in
-    /// memory.
     pub(crate) fn append<R: Rows>(
         &mut self,
         rows: &R,
@@ -91,9 +88,7 @@ impl MessageLog {
         messages: impl Iterator<Item = Accepted>,
     ) -> Result<Arc<[Item]>, RowsError> {
         let items = messages.map(|Accepted { mut item, digest, event }| {
-            let value = writes.encode(item.encoded_len_max(), |out| item.put(out));
-            item.payload.bytes = value.slice(value.len() - item.payload.bytes.len()..);
-            writes.insert(keys::message(self.life, item.offset), value);
+            writes.insert_message(keys::message(self.life, item.offset), &mut item);
             let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
             let known = match event {
                 Some(HandledEvent { digest, answer }) => KnownId { digest, state, answer },

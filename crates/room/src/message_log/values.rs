@@ -1,16 +1,20 @@
 //! The values of message, id and tree rows. `row/mod.rs` has the conventions.
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{Epoch, Offset, Via};
+use roomkeeper_rows::block::is_same;
+use roomkeeper_types::{Epoch, Offset, UserId, Via};
 
 use super::TreeHash;
 use crate::RowsError;
-use crate::entry::command::Payload;
+use crate::entry::command::{NewMessage, Payload};
 use crate::entry::due::HoldId;
-use crate::entry::wire::{Reader, WriteExt};
+use crate::entry::wire::{Reader, Reason, WriteExt};
 use crate::hash::Digest;
 use crate::item::Item;
 use crate::row::{V1, V2, V3, read, read_v1};
+
+/// The most bytes of a message row beside its sender's name and its data.
+const NAMELESS_HEAD_MAX: usize = 45;
 
 /// The value of a message row. The offset is in the key.
 ///
@@ -24,16 +28,31 @@ impl Item {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(self.encoded_len_max());
+        let mut out = Vec::with_capacity(Self::encoded_len_max(&self.from, &self.payload));
         self.put(&mut out);
         out.into()
     }
 
-    pub(super) fn encoded_len_max(&self) -> usize {
-        45 + self.from.as_str().len() + self.payload.bytes.len()
+    pub(crate) fn encoded_len_max(from: &UserId, payload: &Payload) -> usize {
+        NAMELESS_HEAD_MAX + from.as_str().len() + payload.bytes.len()
     }
 
-    pub(super) fn put(&self, out: &mut impl BufMut) {
+    pub(crate) fn put(&self, out: &mut impl BufMut) {
+        self.put_head(out);
+        out.put_slice(&self.payload.bytes);
+    }
+
+    /// Whether [`Item::encode`] would return these bytes.
+    pub(crate) fn is_encoded_as(&self, value: &[u8]) -> bool {
+        const HEAD_MAX: usize = NAMELESS_HEAD_MAX + u8::MAX as usize;
+        let mut head = [0; HEAD_MAX];
+        let mut free = &mut head[..];
+        self.put_head(&mut free);
+        let len = HEAD_MAX - free.len();
+        value.strip_prefix(&head[..len]).is_some_and(|data| is_same(data, &self.payload.bytes))
+    }
+
+    fn put_head(&self, out: &mut impl BufMut) {
         if self.via == Via::Client {
             out.put_u8(V1);
         } else {
@@ -46,7 +65,6 @@ impl Item {
         out.put_name(self.from.as_str());
         out.put_option(self.sent, WriteExt::put_time);
         out.put_u8(self.payload.kind.code());
-        out.put_slice(&self.payload.bytes);
     }
 
     /// Reads the value of the row under `key`, the key of `offset`. The data is a slice of `value`.
@@ -65,6 +83,22 @@ impl Item {
             payload.check()?;
             Ok(Self { offset, epoch, id, from, time, sent, payload, via })
         })
+    }
+}
+
+impl NewMessage {
+    /// Reads the sender's part of a message row. As in any command, the payload is checked when it is applied. It is a slice of `value`.
+    pub(crate) fn from_row(value: &Bytes) -> Result<Self, Reason> {
+        let mut row = Reader::new(value);
+        match row.u8()? {
+            V1 => {}
+            V2 => drop(row.via()?),
+            _ => return Err("a message's version is unknown"),
+        }
+        let (_epoch, _time, id, from_len) = (row.u64()?, row.time()?, row.message_id()?, row.u8()?);
+        row.bytes(from_len.into())?;
+        let (sent, kind) = (row.option(Reader::time)?, row.kind()?);
+        Ok(Self { id, sent, payload: Payload { kind, bytes: value.slice(value.len() - row.left()..) } })
     }
 }
 

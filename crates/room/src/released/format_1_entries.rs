@@ -13,11 +13,12 @@ use roomkeeper_types::{ConsumerId, LifeId, LogPosition, Offset, RoomName, Timest
 
 use crate::apply::run::overlay::Stamp;
 use crate::apply::{Applier, Effect, Outcome, Refusal, Stop, check_life};
-use crate::entry::codec::{self, COMMAND_MIN, COMMIT, CREATE, CREATE_WITH, CommandError, HOLD_WITH};
-use crate::entry::command::{Batch, Command, Create, RoomOptions, Rules};
+use crate::entry::codec::{
+    self, COMMAND_MIN, COMMIT, CREATE, CREATE_WITH, CarriedBatch, CommandError, HOLD_WITH,
+};
+use crate::entry::command::{Command, Create, RoomOptions, Rules};
 use crate::entry::quotas::Quotas;
 use crate::entry::wire::{Reader, Reason};
-use crate::hash::Digest;
 use crate::row::V1;
 use crate::{Rows, RowsError};
 
@@ -27,7 +28,7 @@ pub struct StoredBatch(Form);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Form {
-    Present { batch: Batch, digests: Vec<Digest> },
+    Present(CarriedBatch),
     Format1 { time: Timestamp, commands: Vec<Format1Command> },
 }
 
@@ -54,12 +55,11 @@ impl StoredBatch {
     /// beginning with the highest byte of `cursors_per_user`; no client chooses those.
     ///
     /// # Errors
-    /// As [`Batch::decode`].
+    /// As [`Batch::decode`](crate::Batch::decode).
     pub fn decode(bytes: Bytes) -> Result<Self, CommandError> {
         match read_batch(&bytes) {
             Ok(form) => Ok(Self(form)),
-            Err(_) => Batch::decode_with_digests(bytes)
-                .map(|(batch, digests)| Self(Form::Present { batch, digests })),
+            Err(_) => CarriedBatch::decode(&bytes).map(|carried| Self(Form::Present(carried))),
         }
     }
 
@@ -67,7 +67,7 @@ impl StoredBatch {
     #[must_use]
     pub fn commands(&self) -> &[Command] {
         match &self.0 {
-            Form::Present { batch, .. } => &batch.commands,
+            Form::Present(carried) => &carried.batch.commands,
             Form::Format1 { .. } => &[],
         }
     }
@@ -76,7 +76,8 @@ impl StoredBatch {
     #[must_use]
     pub fn time(&self) -> Timestamp {
         match &self.0 {
-            Form::Present { batch: Batch { time, .. }, .. } | Form::Format1 { time, .. } => *time,
+            Form::Present(carried) => carried.batch.time,
+            Form::Format1 { time, .. } => *time,
         }
     }
 }
@@ -138,7 +139,7 @@ impl<R: Rows> Applier<'_, R> {
         effects: &mut Vec<Effect>,
     ) -> Result<Vec<Outcome>, RowsError> {
         let (time, commands) = match batch.0 {
-            Form::Present { batch, digests } => return self.apply_with_digests(at, batch, &digests, effects),
+            Form::Present(carried) => return self.apply_carried(at, carried, effects),
             Form::Format1 { time, commands } => (time, commands),
         };
         let run = self.overlay.run();

@@ -1,10 +1,12 @@
 //! Collects the writes of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 
 use crate::Write;
+use crate::entry::codec::CarriedRow;
+use crate::item::Item;
 
 /// A [`WriteBuffer`] allocates chunks, which double from the first size to the second. A cached row keeps its whole chunk in memory.
 const CHUNK_BYTES_MIN: usize = 1 << 10;
@@ -19,11 +21,27 @@ pub(crate) struct WriteBuffer {
     /// Free memory for keys and values.
     chunk: BytesMut,
     next_chunk_bytes: usize,
+    /// The rows that the entry carries for this command and later ones.
+    carried: VecDeque<CarriedRow>,
 }
 
 impl WriteBuffer {
     pub(crate) fn new() -> Self {
-        Self { by_table: BTreeMap::new(), chunk: BytesMut::new(), next_chunk_bytes: CHUNK_BYTES_MIN }
+        Self {
+            by_table: BTreeMap::new(),
+            chunk: BytesMut::new(),
+            next_chunk_bytes: CHUNK_BYTES_MIN,
+            carried: VecDeque::new(),
+        }
+    }
+
+    pub(crate) fn begin_entry(&mut self, carried: VecDeque<CarriedRow>) {
+        self.carried = carried;
+    }
+
+    /// Drops the carried rows that earlier commands have not stored.
+    pub(crate) fn begin_command(&mut self, place: u32) {
+        while self.carried.pop_front_if(|row| row.command < place).is_some() {}
     }
 
     pub(crate) fn put(&mut self, key: impl AsRef<[u8]>, value: Bytes) {
@@ -31,9 +49,21 @@ impl WriteBuffer {
         self.push(key[0], Write::Put(key, value));
     }
 
-    /// Puts a row under a key that has none.
-    pub(crate) fn insert(&mut self, key: impl AsRef<[u8]>, value: Bytes) {
+    /// Puts a message under a key that has no row. It uses the row that the entry carries if that is the right one.
+    ///
+    /// The item's payload becomes a slice of the row, so that a subscriber's copy does not keep a whole log entry in memory.
+    pub(crate) fn insert_message(&mut self, key: impl AsRef<[u8]>, item: &mut Item) {
         let key = self.copy_key(key.as_ref());
+        let value = match self.carried.pop_front_if(|row| item.is_encoded_as(&row.value)) {
+            Some(CarriedRow { value, block, .. }) => {
+                if let Some(block) = block {
+                    self.push(key[0], Write::OfferBlock(key.clone(), block));
+                }
+                value
+            }
+            None => self.encode(Item::encoded_len_max(&item.from, &item.payload), |out| item.put(out)),
+        };
+        item.payload.bytes = value.slice(value.len() - item.payload.bytes.len()..);
         self.push(key[0], Write::Insert(key, value));
     }
 

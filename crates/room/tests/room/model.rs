@@ -1,5 +1,6 @@
 //! Random logs of entries, applied to rows and to a model of plain lists.
 
+mod compressed;
 mod plain;
 mod random;
 

@@ -35,10 +35,10 @@ impl<'f> Batch<'f> {
         self.writes.put_cf(&self.families.rows, key, value);
     }
 
-    /// Stores a block, message or piece: in the heap, if it is large.
-    pub(super) fn put_in_heap(&mut self, key: &[u8], value: &[u8]) {
+    /// Stores a block, message or piece: in the heap, if it is large before compression.
+    pub(super) fn put_in_heap(&mut self, key: &[u8], value: &[u8], plain_bytes: usize) {
         let Families { rows, heap, .. } = self.families;
-        let is_large = value.len() >= heap::VALUE_BYTES_MIN;
+        let is_large = plain_bytes >= heap::VALUE_BYTES_MIN;
         let Some(heap) = heap.as_ref().filter(|_| is_large) else {
             self.wants_heap |= is_large;
             self.put(key, value);

@@ -1,56 +1,63 @@
 //! Blocks: consecutive messages of one room in one RocksDB row.
 //!
 //! ```text
-//! | key of the last message | 0 |  →  | version u8 | length u32 | message | length u32 | message | …    big-endian
+//! | key of the last message | 0 |  →  a plain or compressed block: see `rows/block.rs`
 //! ```
 //!
 //! A message is either in one block or a row of its own. So the first row at or after a message's key is the one that holds it.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use roomkeeper_rows::block::{self, BYTES_MAX, CompressedBlock, is_same};
 use roomkeeper_rows::keys::{self, read_message_key};
 use roomkeeper_types::{LifeId, Offset};
 
 use crate::Error;
-use crate::rocks::{self, VALUE_VERSION};
 
-/// The most bytes of messages in a block. Reading or changing one message reads or rewrites them all.
-pub(super) const BYTES_MAX: usize = 16 << 10;
 const KEY_SUFFIX: u8 = 0;
 const WHAT: &str = "a block of messages";
 
 /// A message's life and offset, and its row's value.
 pub(super) type Message<'v> = ((LifeId, Offset), &'v [u8]);
 
-/// A copy of a stored block.
+/// The compressed blocks that entries have carried, by the life and offset of their first message.
+pub(super) type Offers = BTreeMap<(LifeId, Offset), CompressedBlock>;
+
+/// A stored block that was read.
 pub(super) struct Block {
     pub key: Vec<u8>,
-    value: Bytes,
-    /// Where each message is in `value`.
+    body: Vec<u8>,
+    /// Where each message is in `body`.
     messages: Vec<((LifeId, Offset), Range<usize>)>,
 }
 
 impl Block {
     /// `None` if the RocksDB row is no block.
-    pub(super) fn read(key: &[u8], value: &Bytes) -> Result<Option<Self>, Error> {
-        let Some(messages) = unpack(key, value)? else { return Ok(None) };
-        let located = messages.into_iter().map(|(place, message)| {
-            let start = message.as_ptr().addr() - value.as_ptr().addr();
-            (place, start..start + message.len())
+    pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Option<Self>, Error> {
+        let Some((life, last)) = read_key(key) else { return Ok(None) };
+        let body = block::body(value).map_err(|reason| Error::corrupt(WHAT, reason))?;
+        let values = block::messages(&body).map_err(|reason| Error::corrupt(WHAT, reason))?;
+        let first = last.get().checked_sub(values.len() as u64 - 1);
+        let first = first
+            .ok_or_else(|| Error::corrupt(WHAT, format!("{} messages cannot end at {last}", values.len())))?;
+        let located = (first..=last.get()).zip(values).map(|(offset, message)| {
+            let start = message.as_ptr().addr() - body.as_ptr().addr();
+            ((life, Offset(offset)), start..start + message.len())
         });
-        Ok(Some(Self { key: key.to_vec(), value: value.clone(), messages: located.collect() }))
+        Ok(Some(Self { key: key.to_vec(), messages: located.collect(), body }))
     }
 
     /// The row under this key, if it is one of the block's messages. It is a copy, so that its reader does not keep the block in memory.
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
         let place = read_message_key(key)?;
         let index = self.messages.binary_search_by_key(&place, |(place, _)| *place).ok()?;
-        Some(Bytes::copy_from_slice(&self.value[self.messages[index].1.clone()]))
+        Some(Bytes::copy_from_slice(&self.body[self.messages[index].1.clone()]))
     }
 
-    pub(super) fn messages(&self) -> impl Iterator<Item = Message<'_>> {
-        self.messages.iter().map(|(place, range)| (*place, &self.value[range.clone()]))
+    pub(super) fn messages(&self) -> impl DoubleEndedIterator<Item = Message<'_>> {
+        self.messages.iter().map(|(place, range)| (*place, &self.body[range.clone()]))
     }
 }
 
@@ -63,24 +70,30 @@ pub(super) fn is_key(key: &[u8]) -> bool {
     read_key(key).is_some()
 }
 
-/// The messages of a RocksDB row, in order; `None` if the row is no block.
-pub(super) fn unpack<'v>(key: &[u8], value: &'v [u8]) -> Result<Option<Vec<Message<'v>>>, Error> {
-    let Some((life, last)) = read_key(key) else {
-        return Ok(None);
-    };
-    let (mut rest, mut values) = (rocks::unversioned(WHAT, value)?, Vec::new());
-    while !rest.is_empty() {
-        let split = rest.split_first_chunk();
-        let split =
-            split.and_then(|(length, rest)| rest.split_at_checked(u32::from_be_bytes(*length) as usize));
-        let (message, after) = split.ok_or_else(|| Error::corrupt(WHAT, "its last message is cut short"))?;
-        values.push(message);
-        rest = after;
+fn key_of((life, last): (LifeId, Offset)) -> Vec<u8> {
+    [&keys::message(life, last)[..], &[KEY_SUFFIX]].concat()
+}
+
+/// As [`pack`], but keeps each offered block that holds exactly some of these messages. Any other could bring back a message that was
+/// refused, redacted or trimmed. `put` also gets the size of the value before compression.
+pub(super) fn pack_with(
+    mut messages: &[Message<'_>],
+    offers: &Offers,
+    mut put: impl FnMut(&[u8], &[u8], usize),
+) {
+    for (&(life, first), offer) in offers {
+        let (before, rest) = messages.split_at(messages.partition_point(|(place, _)| *place < (life, first)));
+        let Some((held, after)) = rest.split_at_checked(offer.messages().len()) else { continue };
+        let mut pairs = held.iter().zip(offer.messages().zip(first.get()..));
+        if pairs.all(|(&(place, value), (offered, offset))| {
+            place == (life, Offset(offset)) && is_same(value, offered)
+        }) {
+            pack(before, |key, value| put(key, value, value.len()));
+            put(&key_of(held[held.len() - 1].0), offer.value(), offer.body().len());
+            messages = after;
+        }
     }
-    let first = (values.len() as u64).checked_sub(1).and_then(|others| last.get().checked_sub(others));
-    let first = first
-        .ok_or_else(|| Error::corrupt(WHAT, format!("{} messages cannot end at {last}", values.len())))?;
-    Ok(Some((first..=last.get()).map(|offset| (life, Offset(offset))).zip(values).collect()))
+    pack(messages, |key, value| put(key, value, value.len()));
 }
 
 /// Calls `put` with the RocksDB rows for these messages, which are sorted. A message without neighbours stays a row of its own.
@@ -93,19 +106,13 @@ pub(super) fn pack(messages: &[Message<'_>], mut put: impl FnMut(&[u8], &[u8])) 
         shares
     };
     for neighbours in messages.chunk_by(share_a_block) {
-        let ((life, last), value) = neighbours[neighbours.len() - 1];
-        let key = keys::message(life, last);
-        if neighbours.len() == 1 {
-            put(&key, value);
+        if let [((life, offset), value)] = *neighbours {
+            put(&keys::message(life, offset), value);
             continue;
         }
         block.clear();
-        block.push(VALUE_VERSION);
-        for (_, value) in neighbours {
-            block.extend_from_slice(&(value.len() as u32).to_be_bytes());
-            block.extend_from_slice(value);
-        }
-        put(&[&key[..], &[KEY_SUFFIX]].concat(), &block);
+        block::put_plain(&mut block, neighbours.iter().map(|(_, value)| *value));
+        put(&key_of(neighbours[neighbours.len() - 1].0), &block);
     }
 }
 
@@ -129,7 +136,7 @@ mod tests {
         let key = b"\x03\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\0\0\0\0\0\0\0\x08\0";
         let value = b"\x01\0\0\0\x02ab\0\0\0\x01c";
         assert_eq!(packed(&messages), [(key.to_vec(), value.to_vec())]);
-        assert_eq!(unpack(key, value).unwrap().unwrap(), messages);
+        assert!(Block::read(key, value).unwrap().unwrap().messages().eq(messages));
     }
 
     #[test]
@@ -138,19 +145,40 @@ mod tests {
         let places = [1, 2, 3, 4, 5, 7, 8].map(|offset| (LIFE, Offset(offset)));
         let places = places.into_iter().chain([(other, Offset(9))]);
         let rows = packed(&places.map(|place| (place, &third[..])).collect::<Vec<_>>());
-        let counts =
-            rows.iter().map(|(key, value)| unpack(key, value).unwrap().map(|messages| messages.len()));
+        let counts = rows
+            .iter()
+            .map(|(key, value)| Block::read(key, value).unwrap().map(|block| block.messages.len()));
         assert_eq!(counts.collect::<Vec<_>>(), [Some(3), Some(2), Some(2), None]);
     }
 
     #[test]
-    fn message_does_not_keep_its_block_in_memory() {
-        let (key, value) = packed(&[((LIFE, Offset(7)), b"ab"), ((LIFE, Offset(8)), b"c")]).remove(0);
-        let value = Bytes::from(value);
-        let message =
-            Block::read(&key, &value).unwrap().unwrap().get(&keys::message(LIFE, Offset(7))).unwrap();
-        assert!(value.is_unique());
-        assert_eq!(message, "ab");
+    fn offered_block_is_kept_only_if_it_holds_exactly_the_new_messages() {
+        let (mut body, mut value) = (Vec::new(), Vec::new());
+        [b"b", b"c"].iter().for_each(|text| block::put_message(&mut body, |out| out.extend(*text)));
+        block::put_compressed(&mut value, &body);
+        let offers = Offers::from([((LIFE, Offset(2)), CompressedBlock::read(&value).unwrap())]);
+        let cases: [(&[(u64, &[u8])], bool); 6] = [
+            (&[(1, b"a"), (2, b"b"), (3, b"c"), (4, b"d"), (5, b"e")], true),
+            (&[(2, b"b"), (3, b"c")], true),
+            (&[(1, b"a"), (2, b"b")], false),
+            (&[(2, b"b"), (3, b"")], false),
+            (&[(2, b"b"), (4, b"c")], false),
+            (&[(3, b"b"), (4, b"c")], false),
+        ];
+        for (messages, is_kept) in cases {
+            let messages =
+                Vec::from_iter(messages.iter().map(|&(offset, text)| ((LIFE, Offset(offset)), text)));
+            let (mut read, mut has_offer) = (Vec::new(), false);
+            pack_with(&messages, &offers, |key, stored, _| {
+                has_offer |= stored == value;
+                match Block::read(key, stored).unwrap() {
+                    Some(block) => read.extend(block.messages().map(|(place, text)| (place, text.to_vec()))),
+                    None => read.push((read_message_key(key).unwrap(), stored.to_vec())),
+                }
+            });
+            assert!(read.iter().map(|(place, text)| (*place, &text[..])).eq(messages.iter().copied()));
+            assert_eq!(has_offer, is_kept, "{messages:?}");
+        }
     }
 
     #[test]
@@ -159,7 +187,7 @@ mod tests {
         for value in
             [&b""[..], b"\x01", b"\x02\0\0\0\0", b"\x01\0\0", b"\x01\0\0\0\x02a", b"\x01\0\0\0\0\0\0\0\0"]
         {
-            assert!(matches!(unpack(&key, value), Err(Error::Corrupt { .. })), "{value:?}");
+            assert!(matches!(Block::read(&key, value), Err(Error::Corrupt { .. })), "{value:?}");
         }
     }
 }

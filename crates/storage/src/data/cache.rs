@@ -10,10 +10,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use roomkeeper_rows::Write;
-use roomkeeper_rows::keys::NAME_TABLE;
+use roomkeeper_rows::keys::{NAME_TABLE, read_message_key};
 use smallvec::SmallVec;
 
-use super::block::Block;
+use super::block::{Block, Offers};
 
 /// Further names are read from RocksDB each time, until the next write-back.
 const NAMES_MAX: usize = 256;
@@ -41,6 +41,7 @@ pub(super) fn cached_bytes(write: &Write) -> usize {
     size_of::<Version>()
         + match write {
             Write::Delete(key) => key.len(),
+            Write::OfferBlock(_, block) => block.value().len(),
             Write::Insert(first, second) | Write::Put(first, second) | Write::DeleteRange(first, second) => {
                 first.len() + second.len()
             }
@@ -54,6 +55,7 @@ pub(super) struct Changes {
     versions: Vec<Version>,
     /// The place of each row's latest version.
     latest: BTreeMap<Key, usize>,
+    pub offers: Offers,
     bytes: usize,
 }
 
@@ -67,6 +69,9 @@ impl Changes {
             Write::Delete(key) => self.change(key, None, false),
             Write::DeleteRange(from, to) => {
                 self.latest.retain(|key, _| !(&from[..]..&to[..]).contains(&&key[..]))
+            }
+            Write::OfferBlock(key, block) => {
+                self.offers.extend(read_message_key(key).map(|first| (first, (**block).clone())));
             }
         }
     }

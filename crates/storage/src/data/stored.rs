@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use rocksdb::{DBPinnableSlice, ReadOptions, Snapshot};
+use roomkeeper_rows::block::BYTES_MAX;
 use roomkeeper_rows::keys::{self, end_of_messages, successor};
 
 use super::block::{self, Block};
@@ -44,8 +45,8 @@ impl Stored<'_> {
             if !block::is_key(found) {
                 return Ok(None);
             }
-            let value = Bytes::copy_from_slice(self.follow(found, value)?.as_deref().unwrap_or(value));
-            Ok(Block::read(found, &value)?.and_then(|block| Some((block.get(key)?, Some(block)))))
+            let block = Block::read(found, self.follow(found, value)?.as_deref().unwrap_or(value))?;
+            Ok(block.and_then(|block| Some((block.get(key)?, Some(block)))))
         })
     }
 
@@ -77,11 +78,12 @@ impl Stored<'_> {
             let may_be_in_range = to.is_none_or(|to| key < to) || block::is_key(key);
             let in_heap = if may_be_in_range { self.follow(key, value)? } else { None };
             let value = in_heap.as_deref().unwrap_or(value);
-            let Some(mut messages) = block::unpack(key, value)? else { return visit(key, value) };
-            if order == Order::Backward {
-                messages.reverse();
-            }
-            for ((life, offset), value) in messages {
+            let Some(block) = Block::read(key, value)? else { return visit(key, value) };
+            let mut messages = block.messages();
+            while let Some(((life, offset), value)) = match order {
+                Order::Forward => messages.next(),
+                Order::Backward => messages.next_back(),
+            } {
                 if visit(&keys::message(life, offset), value)?.is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
@@ -118,7 +120,7 @@ impl Stored<'_> {
         let mut passed = 0;
         self.scan((end, Some(&end_of_life)), Order::Forward, &mut |key, value| {
             passed += value.len();
-            found = (passed > 4 * block::BYTES_MAX).then(|| key.to_vec());
+            found = (passed > 4 * BYTES_MAX).then(|| key.to_vec());
             Ok(if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
         Ok(found.unwrap_or(end_of_life))

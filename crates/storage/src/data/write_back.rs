@@ -68,14 +68,16 @@ pub(super) fn batch<'f>(
             (Some(value), Some(place)) if *is_new && layout != Layout::Rows => {
                 new_messages.push((place, &value[..]))
             }
-            (Some(value), _) if is_piece && layout == Layout::Heap => batch.put_in_heap(key, value),
+            (Some(value), _) if is_piece && layout == Layout::Heap => {
+                batch.put_in_heap(key, value, value.len())
+            }
             (Some(value), _) => batch.put(key, value),
             (None, _) if *is_new => {}
             (None, _) => batch.delete(key),
         }
     }
-    block::pack(&new_messages, |key, value| match layout {
-        Layout::Heap => batch.put_in_heap(key, value),
+    block::pack_with(&new_messages, &changes.offers, |key, value, plain_bytes| match layout {
+        Layout::Heap => batch.put_in_heap(key, value, plain_bytes),
         Layout::Rows | Layout::Blocks => batch.put(key, value),
     });
     Ok(batch)

@@ -11,7 +11,7 @@ use roomkeeper_room::{MemRows, Rows, Table, Write};
 use roomkeeper_storage::{DataOptions, DataStore, Error, Extent, ReplicaStore, from_memory};
 use roomkeeper_types::ReplicaId;
 
-use crate::support::{life, message, put, write};
+use crate::support::{life, message, offer, put, write};
 
 const ROOMS: u64 = 3;
 /// Offsets begin shortly before their last byte overflows.
@@ -24,6 +24,8 @@ enum Change {
         room: u64,
         offsets: std::ops::Range<u64>,
         bytes: usize,
+        /// Whether they also come as compressed blocks, whose messages may not be neighbours.
+        is_offered: bool,
     },
     Trim {
         room: u64,
@@ -66,8 +68,8 @@ fn any_bound() -> impl Strategy<Value = Bytes> {
 fn any_step() -> impl Strategy<Value = Step> {
     let offsets = || (OFFSETS, 1..25_u64).prop_map(|(first, count)| first..first + count);
     let change = prop_oneof![
-        8 => (0..ROOMS, offsets(), prop_oneof![0..50_usize, 0..6_000_usize])
-            .prop_map(|(room, offsets, bytes)| Change::Append { room, offsets, bytes }),
+        8 => (0..ROOMS, offsets(), prop_oneof![0..50_usize, 0..6_000_usize], any::<bool>())
+            .prop_map(|(room, offsets, bytes, is_offered)| Change::Append { room, offsets, bytes, is_offered }),
         3 => (0..ROOMS, offsets()).prop_map(|(room, offsets)| Change::Trim { room, offsets }),
         5 => any_key().prop_map(Change::Put),
         5 => any_key().prop_map(Change::Delete),
@@ -89,11 +91,13 @@ fn any_step() -> impl Strategy<Value = Step> {
 fn writes_of(change: Change, step: usize, model: &MemRows) -> Vec<Write> {
     let value = |key: &[u8], bytes: usize| [key, &step.to_be_bytes(), &vec![7; bytes]].concat().into();
     match change {
-        Change::Append { room, offsets, bytes } => offsets
-            .map(|offset| message(room, offset))
-            .filter(|key| model.get(key).unwrap().is_none())
-            .map(|key| Write::Insert(key.clone(), value(&key, bytes)))
-            .collect(),
+        Change::Append { room, offsets, bytes, is_offered } => {
+            let keys =
+                offsets.map(|offset| message(room, offset)).filter(|key| model.get(key).unwrap().is_none());
+            let inserts = Vec::from_iter(keys.map(|key| Write::Insert(key.clone(), value(&key, bytes))));
+            let offers = inserts.chunks(16_000 / (bytes + 1_000)).filter(|_| is_offered).map(offer);
+            [offers.collect(), inserts].concat()
+        }
         Change::Trim { room, offsets } => {
             offsets.map(|offset| Write::Delete(message(room, offset))).collect()
         }

@@ -7,17 +7,20 @@ use std::path::Path;
 use bytes::Bytes;
 use roomkeeper_rows::keys::single;
 use roomkeeper_rows::{Rows, Write};
-use roomkeeper_storage::{DataStore, Extent, LogEngine};
+use roomkeeper_storage::{DataOptions, DataStore, Extent, LogEngine};
 use roomkeeper_types::{LogIndex, ReplicaId};
 
-use crate::support::{all_rows, append, entry, files, message, noise, open_with_small_tables, put, write};
+use crate::support::{
+    all_rows, append, entry, files, message, noise, offer, open_with_small_tables, put, write,
+};
 
 const TEXTS: [&str; 3] = ["Qx7-vK2_mZ9+aT4", "pL0=wR8/cN5.hY1", "Jd3,sB6;uF!gE?o"];
 
-fn is_in(dir: &Path, text: &str) -> bool {
+fn is_in(dir: &Path, text: impl AsRef<[u8]>) -> bool {
+    let text = text.as_ref();
     // A file may be deleted meanwhile.
     let mut contents = files(dir, "").into_iter().filter_map(|file| std::fs::read(file).ok());
-    contents.any(|bytes| bytes.windows(text.len()).any(|window| window == text.as_bytes()))
+    contents.any(|bytes| bytes.windows(text.len()).any(|window| window == text))
 }
 
 #[test]
@@ -63,6 +66,30 @@ fn redacted_and_trimmed_messages_leave_their_block() {
 }
 
 #[test]
+fn offered_block_is_stored_as_it_is_until_a_message_leaves_it() {
+    // With and without a heap.
+    for write_cache_bytes in [8 << 10, 1 << 20] {
+        let dir = tempfile::tempdir().unwrap();
+        let options = DataOptions { write_cache_bytes, ..DataOptions::default() };
+        let data = DataStore::open_with(dir.path(), options).unwrap();
+        data.enable_heaps();
+        let store = data.replica(ReplicaId(1)).unwrap();
+        let value = |offset: u64| Bytes::from([TEXTS[offset as usize].into(), noise(offset, 4_000)].concat());
+        let inserts = [0, 1, 2].map(|offset| Write::Insert(message(0, offset), value(offset)));
+        write(&store, &[&[offer(&inserts)], &inserts[..]].concat());
+        store.scrub(Extent::All).unwrap();
+        let Write::OfferBlock(_, block) = offer(&inserts) else { panic!() };
+        assert!(is_in(dir.path(), block.value()) && TEXTS.iter().all(|text| is_in(dir.path(), text)));
+
+        write(&store, &[Write::Delete(message(0, 0)), put(message(0, 1), "redacted")]);
+        store.scrub(Extent::Ranges(vec![single(&message(0, 1))])).unwrap();
+        assert_eq!(TEXTS.map(|text| is_in(dir.path(), text)), [false, false, true]);
+        let left = [0, 1, 2].map(|offset| store.get(&message(0, offset)).unwrap());
+        assert_eq!(left, [None, Some("redacted".into()), Some(value(2))]);
+    }
+}
+
+#[test]
 fn scrub_of_one_message_rewrites_few_tables_wherever_its_block_is() {
     let dir = tempfile::tempdir().unwrap();
     let store = open_with_small_tables(dir.path());
@@ -79,12 +106,12 @@ fn scrub_of_one_message_rewrites_few_tables_wherever_its_block_is() {
     // One message of each block, across the border of a table.
     for offset in (21..60).step_by(4) {
         let before = files(dir.path(), ".sst");
-        assert!(is_in(dir.path(), &text(offset)));
+        assert!(is_in(dir.path(), text(offset)));
         // The other rooms are busy.
         write(&store, &(0..8).map(|room| insert(room, 200 + offset)).collect::<Vec<_>>());
         write(&store, &[put(message(0, offset), "redacted")]);
         store.scrub(Extent::Ranges(vec![single(&message(0, offset)), single(b"no row")])).unwrap();
-        assert!(!is_in(dir.path(), &text(offset)));
+        assert!(!is_in(dir.path(), text(offset)));
         assert!(before.iter().filter(|table| table.exists()).count() > before.len() / 3, "{offset}");
     }
 }

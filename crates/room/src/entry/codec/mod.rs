@@ -3,6 +3,7 @@
 //! ```text
 //! batch     version u8 = 1, 2 in format 4, 3 in format 5, 4 in format 6 │ time u64 │ quotas │ count u32 │ command …
 //!           version u8 = 5 in format 7, 6 in format 8 │ as version 4 │ digests: see `entry/digests.rs`
+//!           version u8 = 7 │ see `compressed.rs`
 //! command    1 │ room │ from │ exclusive flag                                                     create
 //!            2 │ room │ life?                                                                delete
 //!            3 │ room │ life? │ from │ expect? │ create flag │ messages                      publish
@@ -63,6 +64,7 @@
 mod access;
 mod batch;
 mod blocks;
+mod compressed;
 pub(crate) mod conversation;
 mod due;
 pub(crate) mod file;
@@ -73,7 +75,9 @@ mod write;
 
 use roomkeeper_types::Via;
 
+pub(crate) use self::batch::CarriedBatch;
 pub use self::batch::CommandError;
+pub(crate) use self::compressed::CarriedRow;
 pub(crate) use self::due::{due_len, put_due, read_due};
 pub(crate) use self::read::read_numbered;
 use crate::entry::command::{Create, Publish, RoomOptions};

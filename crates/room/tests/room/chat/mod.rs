@@ -170,7 +170,7 @@ impl Shard {
     fn unscrubbed(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         let rows = self.writes.iter().filter_map(|write| match write {
             Write::Put(key, value) | Write::Insert(key, value) => Some((&key[..], &value[..])),
-            Write::Delete(_) | Write::DeleteRange(..) => None,
+            Write::Delete(_) | Write::DeleteRange(..) | Write::OfferBlock(..) => None,
         });
         rows.filter(|(key, _)| !self.removed.iter().any(|range| range.contains(&key.to_vec())))
     }

@@ -279,7 +279,7 @@ fn due_rows_that_make_no_sense_are_errors() {
 
 #[test]
 fn batch_of_a_later_version_says_so() {
-    assert_eq!(Batch::decode(Bytes::from_static(b"\x07rest")), Err(CommandError::Version(7)));
+    assert_eq!(Batch::decode(Bytes::from_static(b"\x08rest")), Err(CommandError::Version(8)));
 }
 
 /// A count is believed only as far as there are bytes for it: reserving for 2^32 commands would end the node.

@@ -4,6 +4,7 @@ use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use roomkeeper_rows::block::{self, CompressedBlock};
 use roomkeeper_rows::keys;
 use roomkeeper_rows::{Rows, RowsError, Write};
 use roomkeeper_storage::{DataOptions, DataStore, Error, GroupLog, ReplicaStore};
@@ -36,6 +37,18 @@ pub(crate) fn life(room: u64) -> LifeId {
 /// The key of a room's message.
 pub(crate) fn message(room: u64, offset: u64) -> Bytes {
     keys::message(life(room), Offset(offset)).to_vec().into()
+}
+
+/// Offers a compressed block of the messages that these writes insert.
+pub(crate) fn offer(inserts: &[Write]) -> Write {
+    let (mut first, mut body, mut value) = (None, Vec::new(), Vec::new());
+    for write in inserts {
+        let Write::Insert(key, message) = write else { panic!("{write:?} is no insert") };
+        first.get_or_insert_with(|| key.clone());
+        block::put_message(&mut body, |out| out.extend_from_slice(message));
+    }
+    block::put_compressed(&mut value, &body);
+    Write::OfferBlock(first.unwrap(), Box::new(CompressedBlock::read(&value).unwrap()))
 }
 
 /// Writes as soon as the disk takes it.
