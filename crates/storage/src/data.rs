@@ -19,6 +19,7 @@ mod families;
 mod files;
 mod handles;
 mod heap;
+mod key_map;
 mod keys;
 mod options;
 mod reclaim;

@@ -1,6 +1,6 @@
 //! Collects the writes of a run.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 
@@ -11,13 +11,12 @@ use crate::item::Item;
 /// A [`WriteBuffer`] allocates chunks, which double from the first size to the second. A cached row keeps its whole chunk in memory.
 const CHUNK_BYTES_MIN: usize = 1 << 10;
 const CHUNK_BYTES_MAX: usize = 8 << 10;
-/// The caller adds its time and its applied position.
-const CALLERS_WRITES: usize = 2;
+/// Enough for a few publishes, and for what the caller adds.
+const WRITES_MIN: usize = 16;
 
-/// Collects the writes of a run. They are grouped by table, since the store inserts neighbouring rows faster, and keep
-/// their order within a table.
+/// Collects the writes of a run, in their order.
 pub(crate) struct WriteBuffer {
-    by_table: BTreeMap<u8, Vec<Write>>,
+    writes: Vec<Write>,
     /// Free memory for keys and values.
     chunk: BytesMut,
     next_chunk_bytes: usize,
@@ -28,7 +27,7 @@ pub(crate) struct WriteBuffer {
 impl WriteBuffer {
     pub(crate) fn new() -> Self {
         Self {
-            by_table: BTreeMap::new(),
+            writes: Vec::with_capacity(WRITES_MIN),
             chunk: BytesMut::new(),
             next_chunk_bytes: CHUNK_BYTES_MIN,
             carried: VecDeque::new(),
@@ -46,7 +45,7 @@ impl WriteBuffer {
 
     pub(crate) fn put(&mut self, key: impl AsRef<[u8]>, value: Bytes) {
         let key = self.copy_key(key.as_ref());
-        self.push(key[0], Write::Put(key, value));
+        self.writes.push(Write::Put(key, value));
     }
 
     /// Puts a message under a key that has no row. It uses the row that the entry carries if that is the right one.
@@ -57,35 +56,28 @@ impl WriteBuffer {
         let value = match self.carried.pop_front_if(|row| item.is_encoded_as(&row.value)) {
             Some(CarriedRow { value, block, .. }) => {
                 if let Some(block) = block {
-                    self.push(key[0], Write::OfferBlock(key.clone(), block));
+                    self.writes.push(Write::OfferBlock(key.clone(), block));
                 }
                 value
             }
             None => self.encode(Item::encoded_len_max(&item.from, &item.payload), |out| item.put(out)),
         };
         item.payload.bytes = value.slice(value.len() - item.payload.bytes.len()..);
-        self.push(key[0], Write::Insert(key, value));
+        self.writes.push(Write::Insert(key, value));
     }
 
     pub(crate) fn delete(&mut self, key: impl AsRef<[u8]>) {
         let key = self.copy_key(key.as_ref());
-        self.push(key[0], Write::Delete(key));
+        self.writes.push(Write::Delete(key));
     }
 
-    /// Deletes a range within one table, including rows that this buffer has put there.
+    /// Deletes a range, including rows that this buffer has put there.
     pub(crate) fn delete_range(&mut self, (from, to): (Vec<u8>, Vec<u8>)) {
-        self.push(from[0], Write::DeleteRange(from.into(), to.into()));
+        self.writes.push(Write::DeleteRange(from.into(), to.into()));
     }
 
     pub(crate) fn into_writes(self) -> Vec<Write> {
-        let mut all =
-            Vec::with_capacity(self.by_table.values().map(Vec::len).sum::<usize>() + CALLERS_WRITES);
-        self.by_table.into_values().for_each(|writes| all.extend(writes));
-        all
-    }
-
-    fn push(&mut self, table: u8, write: Write) {
-        self.by_table.entry(table).or_default().push(write);
+        self.writes
     }
 
     fn copy_key(&mut self, key: &[u8]) -> Bytes {

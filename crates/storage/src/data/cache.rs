@@ -4,22 +4,18 @@
 //! therefore needs only the number of changes at that moment.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use roomkeeper_rows::Write;
 use roomkeeper_rows::keys::{NAME_TABLE, read_message_key};
-use smallvec::SmallVec;
 
 use super::block::{Block, Offers};
+use super::key_map::{Key, KeyMap};
 
 /// Further names are read from RocksDB each time, until the next write-back.
 const NAMES_MAX: usize = 256;
-
-/// Keys of messages and ids need no allocation.
-pub(super) type Key = SmallVec<u8, 40>;
 
 /// What became of a row since the cache began.
 #[derive(Clone)]
@@ -54,7 +50,7 @@ pub(super) struct Changes {
     /// In the order of the writes.
     versions: Vec<Version>,
     /// The place of each row's latest version.
-    latest: BTreeMap<Key, usize>,
+    latest: KeyMap,
     pub offers: Offers,
     bytes: usize,
 }
@@ -67,9 +63,7 @@ impl Changes {
             Write::Insert(key, value) => self.change(key, Some(value), true),
             Write::Put(key, value) => self.change(key, Some(value), false),
             Write::Delete(key) => self.change(key, None, false),
-            Write::DeleteRange(from, to) => {
-                self.latest.retain(|key, _| !(&from[..]..&to[..]).contains(&&key[..]))
-            }
+            Write::DeleteRange(from, to) => self.latest.remove_range(from, to),
             Write::OfferBlock(key, block) => {
                 self.offers.extend(read_message_key(key).map(|first| (first, (**block).clone())));
             }
@@ -77,7 +71,7 @@ impl Changes {
     }
 
     fn change(&mut self, key: &[u8], value: Option<&Bytes>, is_insert: bool) {
-        let previous = self.latest.insert(Key::from(key), self.versions.len());
+        let previous = self.latest.insert(key, self.versions.len());
         let is_new = previous.map_or(is_insert, |place| self.versions[place].change.is_new);
         self.versions.push(Version { change: Change { value: value.cloned(), is_new }, previous });
     }
@@ -88,13 +82,13 @@ impl Changes {
     }
 
     /// Each row's latest change, in key order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &Change)> {
-        self.latest.iter().map(|(key, &place)| (&key[..], &self.versions[place].change))
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Key, &Change)> {
+        self.latest.range(&[], None).map(|(key, place)| (key, &self.versions[place].change))
     }
 
     /// A row's latest change.
     pub(super) fn get(&self, key: &[u8]) -> Option<&Change> {
-        self.latest.get(key).map(|&place| &self.versions[place].change)
+        self.latest.get(key).map(|place| &self.versions[place].change)
     }
 
     /// The latest change among the first `count`, of the row whose latest version is at `place`.
@@ -157,15 +151,13 @@ impl CacheView {
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Change> {
         let changes = self.cache.changes.read();
-        changes.before(self.count, *changes.latest.get(key)?).cloned()
+        changes.before(self.count, changes.latest.get(key)?).cloned()
     }
 
-    /// Copies the changes of a range that is not empty, so that a slow reader does not hold up the writer.
+    /// Copies the changes of a range, so that a slow reader does not hold up the writer.
     pub(super) fn range(&self, from: &[u8], to: Option<&[u8]>) -> Vec<(Key, Change)> {
         let changes = self.cache.changes.read();
-        let range = (Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded));
-        let rows = changes.latest.range::<[u8], _>(range);
-        rows.filter_map(|(key, &place)| Some((key.clone(), changes.before(self.count, place)?.clone())))
-            .collect()
+        let rows = changes.latest.range(from, to);
+        rows.filter_map(|(key, place)| Some((key, changes.before(self.count, place)?.clone()))).collect()
     }
 }

@@ -62,6 +62,8 @@ const LEVEL_ZERO_FILES: i32 = 12;
 const FILE_PER_TABLE: &str = "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}";
 /// Indexes hold real keys. A shortened one lies between two rooms, and its block would be measured as garbage in that gap.
 const EXACT_INDEX: &str = "block_based_table_factory={index_shortening=kNoShortening}";
+/// A batch is sorted, so the memtable searches for a row's place from that of its table's previous row, and not from the top.
+const SORTED_INSERTS: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.1";
 /// Most new tables are not read soon. Their pages would cost the kernel's time, and displace those that are.
 const DIRECT_IO: &str = "use_direct_io_for_flush_and_compaction=true;use_direct_io_for_compaction_reads=true";
 /// Tables that one compaction below level 0 should read. RocksDB's default, 25, would not fit into a full disk's reserve.
@@ -172,7 +174,7 @@ impl DataOptions {
         options.set_level_zero_slowdown_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options.set_level_zero_stop_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options
-            .get_options_from_string([FILE_PER_TABLE, EXACT_INDEX].join(";"))
+            .get_options_from_string([FILE_PER_TABLE, EXACT_INDEX, SORTED_INSERTS].join(";"))
             .expect("RocksDB knows these options")
     }
 }

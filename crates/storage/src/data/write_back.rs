@@ -41,6 +41,7 @@ pub(super) fn batch<'f>(
     // The key of the block that was rewritten last, with all changes up to that key.
     let mut rewritten = Vec::new();
     for (key, Change { value, is_new }) in changes.iter() {
+        let key = &key[..];
         let message = read_message_key(key);
         let is_piece = is_piece_key(key);
         let may_replace =
