@@ -43,7 +43,10 @@ pub fn put_compressed(out: &mut Vec<u8>, body: &[u8]) {
     assert!(body.len() <= BYTES_MAX, "no replica would read this block");
     out.push(COMPRESSED);
     out.extend_from_slice(&(body.len() as u32).to_be_bytes());
-    out.extend_from_slice(&lz4_flex::block::compress(body));
+    // RocksDB's own compressor, which later finds nothing left to compress and skips ahead. Over the output of `lz4_flex` it takes five
+    // times as long.
+    let compressed = lz4::block::compress(body, None, false).expect("LZ4 refuses only gigabytes");
+    out.extend_from_slice(&compressed);
 }
 
 /// The body of a block of either kind.
