@@ -153,8 +153,8 @@ impl Blocks {
 
     fn finish(mut self, batch: &[u8]) -> Bytes {
         (&mut self.out[Self::COUNT_AT..]).put_u32(self.count);
-        // The log's cache counts an entry's length, not its capacity.
         self.out.extend_from_slice(batch);
+        // The log's cache counts an entry's length, not its capacity.
         self.out.into_boxed_slice().into()
     }
 }

@@ -3,8 +3,11 @@
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
-use roomkeeper_room::{Applier, Batch, Command, MemRows, Outcome, Rules, StoredBatch, Write};
-use roomkeeper_types::{Epoch, LogPosition};
+use roomkeeper_room::{
+    Applier, Batch, Command, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas, Rules,
+    StoredBatch, Write,
+};
+use roomkeeper_types::{Epoch, LogPosition, MessageId, Timestamp, Via};
 
 use super::plain::{SHARD, shards};
 use super::random::{any_log, cut};
@@ -117,4 +120,48 @@ fn compressed_entry_with_any_byte_changed_is_read_or_refused() {
         StoredBatch::decode(changed.into()).is_err()
     };
     assert!((0..entry.len().min(1_000)).filter(is_refused).count() > 50);
+}
+
+#[test]
+fn stored_entry_with_a_block_stays_readable() {
+    const JSON: u8 = 0;
+    let publish = |texts: &[&'static str]| {
+        let message = |text: &&'static str| NewMessage {
+            id: MessageId([text.as_bytes()[0]; 16]),
+            sent: None,
+            payload: Payload { kind: PayloadKind::Json, bytes: (*text).into() },
+        };
+        Command::Publish(Publish {
+            room: "a".parse().unwrap(),
+            life: None,
+            from: "ann".parse().unwrap(),
+            messages: texts.iter().map(message).collect(),
+            expect: None,
+            create: None,
+            placed: false,
+            via: Via::Client,
+            is_exempt: false,
+            ran: None,
+        })
+    };
+    let commands = vec![publish(&["1"]), publish(&["2"])];
+    let batch = Batch { time: Timestamp(5), quotas: Quotas::NONE, rules: Rules::Format8, commands };
+    let plain = batch.encode();
+    let row = |text: u8| {
+        let rest = [0, JSON, text];
+        [&b"\0\0\0\x28\x01\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x05"[..], &[text; 16], b"\x03ann", &rest].concat()
+    };
+    let entry: [&[u8]; 9] = [
+        b"\x07\0\0\0\x9d\0\0\0\x01",
+        // Room 0 has a block of 88 bytes, all of them literals.
+        b"\0\0\0\0\0\0\0\x5f\x02\0\0\0\x58\xf0\x49",
+        &row(b'1'),
+        &row(b'2'),
+        &plain[..Batch::HEADER_LEN],
+        b"\0\0\0\0\0\0\0\0\x01\x01",
+        b"\x03\x01a\0\x03ann\0\0\0\0\0\0",
+        b"\0\0\0\0\0\0\0\0\x01\0",
+        &plain[plain.len() - 32..],
+    ];
+    assert_eq!(Batch::decode(entry.concat().into()), Ok(batch));
 }
