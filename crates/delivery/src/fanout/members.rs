@@ -22,8 +22,12 @@ pub const SHOWN_MAX: usize = 100;
 /// Most changes that are kept. Subscribers that lag further get the full list.
 const CHANGES_MAX: usize = 1024;
 
-/// Each member lengthens the pause between two announcements by this much, so that a room's subscribers get 10,000 a second at most.
-const PAUSE_PER_MEMBER: Duration = Duration::from_micros(100);
+/// Each member lengthens the pause between two looks at a room by this much. A look may list all members and wake all subscribers.
+const LOOK_PAUSE_PER_MEMBER: Duration = Duration::from_micros(100);
+/// Each member lengthens the pause between two bare counts by this much, so that a room's subscribers get 100 of them a second.
+const COUNT_PAUSE_PER_MEMBER: Duration = Duration::from_millis(10);
+/// That pause grows no further. Only the looks at a huge room are further apart.
+const COUNT_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// A user on a device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -92,7 +96,9 @@ pub(super) struct Members {
     next: u64,
     /// Changes below this one may be sent.
     announced: u64,
-    /// The earliest time for the next announcement.
+    /// When that was decided, and the number of members then.
+    last_announcement: Option<(Instant, usize)>,
+    /// The earliest time for the next look.
     quiet_until: Option<Instant>,
     /// A subscriber that was last told before this change has only a count.
     listed_from: u64,
@@ -129,13 +135,26 @@ impl Members {
         self.epoch == epoch
     }
 
-    /// Lets subscribers hear of all changes so far, unless that is too early for a room of this size. Returns whether it did.
-    pub(super) fn announce(&mut self, now: Instant) -> bool {
+    /// Begins a look at the changes, unless that is too early for a room of this size. Returns whether it did.
+    pub(super) fn begin_look(&mut self, now: Instant) -> bool {
         if self.quiet_until.is_some_and(|until| now < until) {
             return false;
         }
-        self.quiet_until =
-            Some(now + PAUSE_PER_MEMBER * u32::try_from(self.present.len()).unwrap_or(u32::MAX));
+        self.quiet_until = Some(now + pause_for(self.present.len(), LOOK_PAUSE_PER_MEMBER));
+        true
+    }
+
+    /// Lets subscribers hear of all changes so far, unless one bare count would follow another too early. Returns whether it did.
+    pub(super) fn announce(&mut self, now: Instant) -> bool {
+        if let Some((at, former)) = self.last_announcement
+            && let size = former.min(self.present.len())
+            && size > SHOWN_MAX
+            && now < at + pause_for(size, COUNT_PAUSE_PER_MEMBER).min(COUNT_PAUSE_MAX)
+        {
+            return false;
+        }
+        // Subscribers hear nothing of an unsettled list, so the first settled one must not wait.
+        self.last_announcement = self.is_settled(now).then_some((now, self.present.len()));
         self.announced = self.next;
         true
     }
@@ -304,6 +323,10 @@ impl Members {
             members: None,
         }
     }
+}
+
+fn pause_for(members: usize, per_member: Duration) -> Duration {
+    per_member * u32::try_from(members).unwrap_or(u32::MAX)
 }
 
 fn member(id: &MemberId, since: Timestamp) -> Member {

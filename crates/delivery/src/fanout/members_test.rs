@@ -1,3 +1,4 @@
+use std::ops::Range;
 use std::time::Duration;
 
 use super::*;
@@ -21,7 +22,6 @@ fn said(event: &SharedPush) -> String {
 }
 
 fn tell(members: &mut Members, told: &mut Told, now: Instant) -> Option<String> {
-    members.quiet_until = None;
     members.announce(now);
     let (event, until) = members.tell(&"a".parse().unwrap(), *told, now)?;
     *told = until;
@@ -184,11 +184,43 @@ fn room_that_shrinks_lists_its_members_again() {
     assert_eq!(tell(&mut members, &mut told, now).unwrap(), "+[] -[u1] 1");
 }
 
+fn enter_all(members: &mut Members, numbers: Range<usize>) {
+    numbers.for_each(|number| members.enter(&id(&format!("u{number}")), Timestamp(1), None).unwrap());
+}
+
 #[test]
-fn larger_room_is_announced_less_often() {
+fn larger_room_is_looked_at_less_often() {
     let (mut members, now) = (begun(None), Instant::now());
-    (0..20_000).for_each(|number| members.enter(&id(&format!("u{number}")), Timestamp(1), None).unwrap());
+    enter_all(&mut members, 0..20_000);
+    assert!(members.begin_look(now));
+    assert!(!members.begin_look(now + Duration::from_millis(1_999)));
+    assert!(members.begin_look(now + Duration::from_secs(2)));
+}
+
+#[test]
+fn bare_counts_of_a_larger_room_are_further_apart() {
+    for (size, pause_ms) in [(SHOWN_MAX + 1, 1_010), (300, 3_000), (2_000, 5_000)] {
+        let (mut members, mut told, now) = (begun(None), Told::default(), Instant::now());
+        enter_all(&mut members, 0..size);
+        tell(&mut members, &mut told, now).unwrap();
+        enter_all(&mut members, size..2 * size);
+        let due = now + Duration::from_millis(pause_ms);
+        assert_eq!(tell(&mut members, &mut told, due - Duration::from_millis(1)), None);
+        assert_eq!(tell(&mut members, &mut told, due).unwrap(), format!("+[] -[] {}", 2 * size));
+    }
+}
+
+#[test]
+fn first_count_after_a_list_or_a_new_owner_does_not_wait() {
+    let (mut members, mut told, now) = (begun(None), Told::default(), Instant::now());
+    enter_all(&mut members, 0..SHOWN_MAX);
+    tell(&mut members, &mut told, now).unwrap();
+    enter_all(&mut members, SHOWN_MAX..500);
+    assert_eq!(tell(&mut members, &mut told, now).unwrap(), "+[] -[] 500");
+
+    let settles_at = now + Duration::from_secs(1);
+    assert!(members.begin(Epoch(2), Some(settles_at)));
+    enter_all(&mut members, 0..500);
     assert!(members.announce(now));
-    assert!(!members.announce(now + Duration::from_millis(1_999)));
-    assert!(members.announce(now + Duration::from_secs(2)));
+    assert!(members.announce(settles_at));
 }

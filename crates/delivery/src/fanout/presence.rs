@@ -85,7 +85,7 @@ impl Drop for Membership {
 }
 
 impl Hub {
-    /// Shows `listener` each room whose members have changed, a few times a second. It delays fan-out, so it must be quick.
+    /// Shows `listener` each room whose members may have changed, a few times a second. It delays fan-out, so it must be quick.
     pub fn listen_to_members(&self, listener: MemberListener) {
         self.member_listeners.write().push(listener);
     }
@@ -143,12 +143,16 @@ impl Hub {
             *at > now
         });
         for feed in changed {
-            if !feed.members.lock().announce(now) {
+            if !feed.members.lock().begin_look(now) {
                 self.note_change(&feed);
                 continue;
             }
-            feed.mark_events();
-            self.mark_dirty(&feed);
+            if feed.members.lock().announce(now) {
+                feed.mark_events();
+                self.mark_dirty(&feed);
+            } else {
+                self.note_change(&feed);
+            }
             self.member_listeners.read().iter().for_each(|listener| listener(&feed.room, feed.life));
         }
     }

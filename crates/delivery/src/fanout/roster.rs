@@ -99,7 +99,7 @@ mod tests {
             self.members.begin(Epoch(1), None);
             come.for_each(|number| self.members.enter(&id(number), Timestamp(1), None).unwrap());
             go.for_each(|number| self.members.exit(&id(number), Epoch(1)));
-            let later = Instant::now() + std::time::Duration::from_secs(self.roster.version);
+            let later = Instant::now() + std::time::Duration::from_secs(10 * self.roster.version);
             assert!(self.members.announce(later));
             let (push, told) = self.members.tell(&"a".parse().unwrap(), self.told, later).unwrap();
             self.told = told;
