@@ -1,17 +1,21 @@
 //! Follows shards across changes of owner, for mirrors and for summaries. One task follows each shard, over one stream at a time.
+//!
+//! Each request and report wakes that task. So its timers and watches have wakers of their own, and are not polled each time.
 
 mod recency;
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roomkeeper_fair::with_own_waker;
 use roomkeeper_host::router::next_route;
 use roomkeeper_host::{Owned, Owner, Route};
 use roomkeeper_owner::Rooms;
 use roomkeeper_types::ShardId;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) use recency::{DOUBT_CHECK, Recency, StreamEnd};
 
@@ -84,19 +88,19 @@ impl<F: ShardFollower> Followers<F> {
     }
 
     async fn run(self: Arc<Self>, shard: ShardId, follower: Arc<F>) {
+        let removal = pin!(self.remove_when_unused(shard));
         tokio::select! {
             never = self.follow(shard, &follower) => never,
-            () = self.remove_when_unused(shard) => {}
-            () = self.rooms.stop().cancelled() => drop(self.shards.lock().remove(&shard)),
+            () = with_own_waker(removal) => follower.close(),
         }
-        follower.close();
     }
 
+    /// A node that stops uses no follower.
     async fn remove_when_unused(&self, shard: ShardId) {
         loop {
-            sleep(UNUSED_CHECK).await;
+            let has_stopped = timeout(UNUSED_CHECK, self.rooms.stop().cancelled()).await.is_ok();
             let mut shards = self.shards.lock();
-            if shards[&shard].follower.is_unused() {
+            if has_stopped || shards[&shard].follower.is_unused() {
                 shards.remove(&shard);
                 return;
             }

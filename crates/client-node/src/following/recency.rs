@@ -2,13 +2,16 @@
 
 use std::future::pending;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::select;
 use futures::stream::BoxStream;
+use roomkeeper_fair::with_own_waker;
 use roomkeeper_host::probes::{Lease, Watch};
 use roomkeeper_host::router::route_after;
 use roomkeeper_host::{Owner, Tenure};
@@ -84,10 +87,7 @@ impl Recency {
                 self.term.store(term, Ordering::Release);
             }
         };
-        tokio::select! {
-            () = pinging => {}
-            () = self.watch.ended() => {}
-        }
+        with_own_waker(pin!(select(pin!(pinging), pin!(self.watch.ended())))).await;
     }
 
     /// Runs `serving` unless the stream stalls. Counts checks and not the clock, because this process may have been suspended.
@@ -96,7 +96,7 @@ impl Recency {
         hold: Duration,
         serving: impl Future<Output = StreamEnd>,
     ) -> StreamEnd {
-        let stalled = async {
+        let stalled = pin!(async {
             let mut doubt = Duration::ZERO;
             loop {
                 if self.is_recent() {
@@ -110,10 +110,10 @@ impl Recency {
                     return StreamEnd::Stalled;
                 }
             }
-        };
+        });
         tokio::select! {
             end = serving => end,
-            end = stalled => end,
+            end = with_own_waker(stalled) => end,
         }
     }
 }
@@ -128,7 +128,8 @@ async fn open_stream(
 ) -> Option<BoxStream<'static, io::Result<Bytes>>> {
     let host = rooms.host().clone();
     let Tenure { shard, epoch } = owner.tenure();
-    let mut overtaken = Box::pin(async move { route_after(host.as_ref(), shard, epoch).await });
+    let mut overtaken =
+        Box::pin(async move { with_own_waker(pin!(route_after(host.as_ref(), shard, epoch))).await });
     let path = format!("{path}/{}", shard.0);
     let opened = tokio::select! {
         opened = timeout(OPEN_TIMEOUT, rooms.peers().exchange_frames(owner, &path, outgoing)) => opened,
