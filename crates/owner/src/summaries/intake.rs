@@ -40,6 +40,8 @@ pub(super) struct Intake {
     /// Begins a confirmation of the ownership.
     confirm: Box<dyn Fn(Urgency) -> BoxFuture<'static, ()> + Send>,
     streams: SelectAll<BoxStream<'static, Taken>>,
+    /// The first request of the batch that collects. Without one, the end of [`COLLECT`] wakes nobody.
+    first: Option<Taken>,
     waiting: FuturesOrdered<BoxFuture<'static, Vec<Taken>>>,
     collects_until: Instant,
     /// Whether the last confirmation of the waiting batches is lazy.
@@ -51,6 +53,7 @@ impl Intake {
         Self {
             confirm: Box::new(confirm),
             streams: SelectAll::new(),
+            first: None,
             waiting: FuturesOrdered::new(),
             collects_until: Instant::now(),
             is_waiting_lazily: false,
@@ -66,12 +69,15 @@ impl Intake {
     pub(super) async fn next(&mut self) -> Vec<Taken> {
         loop {
             let is_collecting = !self.waiting.is_empty() && Instant::now() < self.collects_until;
-            let may_take = !is_collecting && self.waiting.len() < BATCHES_MAX;
+            if let Some(first) = self.first.take_if(|_| !is_collecting) {
+                self.take_batch(first);
+            }
+            let may_take = self.first.is_none() && self.waiting.len() < BATCHES_MAX;
             tokio::select! {
                 biased;
                 Some(batch) = self.waiting.next() => return batch,
-                Some(first) = self.streams.next(), if may_take => self.take_batch(first),
-                () = sleep_until(self.collects_until), if is_collecting => {}
+                Some(first) = self.streams.next(), if may_take => self.first = Some(first),
+                () = sleep_until(self.collects_until), if self.first.is_some() => {}
                 // There is no follower.
                 else => std::future::pending().await,
             }
