@@ -111,7 +111,7 @@ impl Ask {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Report {
     pub room: RoomName,
-    /// `None`: only cursors have moved. Or all asks were refused, so the room was not read.
+    /// `None`: the last update still holds. Or all asks were refused, so the room was not read.
     pub update: Option<Update>,
     /// They apply after the update.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

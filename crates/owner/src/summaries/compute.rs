@@ -16,9 +16,9 @@ use roomkeeper_types::{RoomName, ShardId, Timestamp, UserId};
 use tokio::time::Instant;
 
 use super::blockers::Blockers;
-use super::conversation::{SentConversation, complete_conversation};
+use super::conversation::complete_conversation;
+use super::follower::Follower;
 use super::parts::{read_position, read_preview, state_of};
-use super::user_filter::UserFilter;
 
 /// Most marks of one job. The lines of further users ask.
 const MARKS_MAX: usize = 250;
@@ -40,49 +40,39 @@ pub(super) struct Memory {
     awaits_asks: bool,
     state: Option<RoomState>,
     preview: Option<Preview>,
-    /// The followers that have this preview.
-    previewed: BTreeSet<FollowerId>,
-    sent: Option<Box<SentConversation>>,
-    /// The users for whom each follower has asked. It has no lines of others, so their cursors do not concern it.
-    askers: BTreeMap<FollowerId, UserFilter>,
+    conversation: Option<Box<Conversation>>,
+    followers: BTreeMap<FollowerId, Follower>,
     blockers: Blockers,
 }
 
 impl Memory {
     /// The follower has no lines in the room any more.
     pub(super) fn forget(&mut self, follower: FollowerId) {
-        self.previewed.remove(&follower);
-        self.askers.remove(&follower);
-        if let Some(sent) = &mut self.sent {
-            sent.forget(follower);
-        }
-    }
-
-    /// Adds the long parts that the follower lacks. The result must be sent.
-    fn complete(&mut self, mut update: Update, follower: FollowerId, interest: Interest) -> Update {
-        if !interest.has_inboxes {
-            self.previewed.remove(&follower);
-        } else if self.previewed.insert(follower) {
-            update.preview.clone_from(&self.preview);
-        } else {
-            update.keeps_preview = true;
-        }
-        update.conversation = self.sent.as_mut().map(|sent| Box::new(sent.update_for(follower, interest)));
-        update
+        self.followers.remove(&follower);
     }
 
     /// Whether a change of this user's blocks may concern a line: their own, or that of their partner in a pair.
     pub(super) fn may_depend_on_blocks_of(&self, user: &UserId) -> bool {
-        self.askers.values().any(|askers| askers.may_contain(user))
-            || self.conversation().is_some_and(|it| it.member_count == 2 && it.members.contains(user))
+        self.may_have_lines(user)
+            || self.conversation.as_ref().is_some_and(|it| it.member_count == 2 && it.members.contains(user))
     }
 
-    fn may_have_lines(&self, follower: FollowerId, user: &UserId) -> bool {
-        self.askers.get(&follower).is_some_and(|askers| askers.may_contain(user))
+    fn may_have_lines(&self, user: &UserId) -> bool {
+        self.followers.values().any(|follower| follower.askers.may_contain(user))
     }
 
-    fn conversation(&self) -> Option<&Conversation> {
-        self.sent.as_ref().map(|sent| &sent.conversation)
+    /// Replaces the long parts, and notes which of them the followers lack.
+    fn replace(&mut self, preview: Option<Preview>, conversation: Option<Conversation>) {
+        let plain = Conversation::default();
+        let former = self.conversation.as_deref().unwrap_or(&plain);
+        let present = conversation.as_ref().unwrap_or(&plain);
+        for follower in self.followers.values_mut() {
+            follower.has_preview &= preview == self.preview;
+            follower.has_meta &= present.meta == former.meta;
+            follower.has_seen &= present.seen == former.seen;
+        }
+        self.preview = preview;
+        self.conversation = conversation.map(Box::new);
     }
 }
 
@@ -152,7 +142,7 @@ impl Job {
     ) -> Result<Vec<(FollowerId, Report)>, RowsError> {
         if self.progress.bill.is_none() {
             for (follower, ask) in &self.asks {
-                self.memory.askers.entry(*follower).or_default().add(&ask.reader.user);
+                self.memory.followers.entry(*follower).or_default().askers.add(&ask.reader.user);
             }
             self.refuse_debtors(work);
         }
@@ -229,10 +219,12 @@ impl Job {
         let has_inboxes = self.interests.values().any(|interest| interest.has_inboxes);
         let is_unchanged = growth.is_some() && self.memory.state == Some(state_of(&room));
         let is_asked_first = self.asks.iter().any(|(_, ask)| ask.first.is_some());
+        // Only a stream without an end changes by itself. A first value shows that it was abandoned meanwhile.
+        let may_be_outdated =
+            |it: &Preview| is_asked_first && self.memory.tail.completion(it.offset).is_none();
         let preview = match &self.memory.preview {
             _ if !has_inboxes => None,
-            // A first value shows a stream that was abandoned meanwhile.
-            Some(preview) if is_unchanged && !is_asked_first => Some(preview.clone()),
+            Some(preview) if is_unchanged && !may_be_outdated(preview) => Some(preview.clone()),
             Some(_) | None => read_preview(rows, &room, &mut self.memory.tail, &BlockList::default(), now)?,
         };
         let wants_seen = self.interests.values().any(|interest| interest.wants_seen);
@@ -280,8 +272,7 @@ impl Job {
             return Ok(marks);
         }
         for user in self.moved.iter().take(MARKS_MAX) {
-            let is_wanted = |follower: &FollowerId| self.memory.may_have_lines(*follower, user);
-            if !self.interests.keys().any(is_wanted) {
+            if !self.memory.may_have_lines(user) {
                 continue;
             }
             let reader = Reader::member(user.clone());
@@ -297,7 +288,8 @@ impl Job {
     /// The remembered conversation, without the parts that have to be read again.
     fn unchanged_conversation(&self, room: &RoomInfo, growth: Option<&Growth>) -> Conversation {
         let is_same_life = self.memory.state.is_some_and(|state| state.life == room.life);
-        let mut kept = self.memory.conversation().filter(|_| is_same_life).cloned().unwrap_or_default();
+        let mut kept =
+            self.memory.conversation.as_deref().filter(|_| is_same_life).cloned().unwrap_or_default();
         if self.is_described {
             kept.meta = None;
         }
@@ -316,18 +308,11 @@ impl Job {
         let lasting = |state: Option<RoomState>| state.map(|state| (state.life, state.retain_ms));
         let is_rewritten =
             was_known && (self.is_rewritten || has_replies_for_all || lasting(former) != lasting(state));
-        if preview != memory.preview {
-            memory.preview = preview;
-            memory.previewed.clear();
-        }
-        let (has_new_description, has_new_seen) = match (memory.conversation(), &conversation) {
+        let (has_new_description, has_new_seen) = match (&memory.conversation, &conversation) {
             (Some(former), Some(present)) => (!present.is_described_as(former), present.seen != former.seen),
             (former, present) => (former.is_some() != present.is_some(), false),
         };
-        match conversation {
-            Some(conversation) => memory.sent.get_or_insert_default().replace(conversation),
-            None => memory.sent = None,
-        }
+        memory.replace(preview, conversation);
         let mut users = std::mem::take(&mut self.users);
         users.extend(found.blocks_concern);
         marks.iter().for_each(|(user, position)| memory.blockers.note(user, position));
@@ -343,24 +328,28 @@ impl Job {
         let update = Update { state, forward, counts, is_rewritten, users, readers, ..Update::default() };
 
         let mut reports = Vec::new();
-        for (&follower, &interest) in &self.interests {
-            let answers = self.progress.answers.remove(&follower).unwrap_or_default();
+        for (&id, &interest) in &self.interests {
+            let follower = memory.followers.entry(id).or_default();
+            let answers = self.progress.answers.remove(&id).unwrap_or_default();
             let mut report = Report { room: self.room.clone(), update: None, marks: Vec::new(), answers };
             let mut unmarked = Vec::new();
-            for user in self.moved.iter().filter(|user| memory.may_have_lines(follower, user)).cloned() {
+            for user in self.moved.iter().filter(|user| follower.askers.may_contain(user)).cloned() {
                 match marks.get(&user) {
                     Some(position) => report.marks.push(Mark { user, position: position.clone() }),
                     None => unmarked.push(user),
                 }
             }
             let is_outdated = has_changed || (has_new_seen && interest.wants_seen);
-            if is_outdated || !unmarked.is_empty() || !report.answers.is_empty() {
+            let lacks_basis = !report.answers.is_empty() && follower.needs(&update, interest);
+            if is_outdated || !unmarked.is_empty() || lacks_basis {
                 let mut update = update.clone();
                 update.users.extend(unmarked);
-                report.update = Some(memory.complete(update, follower, interest));
+                let conversation = memory.conversation.as_deref();
+                report.update =
+                    Some(follower.complete(update, interest, memory.preview.as_ref(), conversation));
             }
-            if report.update.is_some() || !report.marks.is_empty() {
-                reports.push((follower, report));
+            if report.update.is_some() || !report.marks.is_empty() || !report.answers.is_empty() {
+                reports.push((id, report));
             }
         }
         reports

@@ -1,17 +1,14 @@
-//! Reads a room's [`Conversation`], and sends each follower only the parts that it lacks.
+//! Reads a room's [`Conversation`].
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use roomkeeper_delivery::summaries::wire::{Conversation, ConversationUpdate, Interest, Meta, Seen};
+use roomkeeper_delivery::summaries::wire::{Conversation, Meta, Seen};
 use roomkeeper_host::View;
 use roomkeeper_protocol::SummaryArgs;
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{CursorId, RowsError};
 use roomkeeper_types::{NotifyLevel, SMALL_ROOM_GRANTS, UserId};
 use serde_json::value::RawValue;
-
-use super::compute::FollowerId;
 
 /// The room's `meta`, for a value that serde writes.
 pub(crate) fn read_meta(rows: &View, room: &RoomInfo) -> Result<Option<Box<RawValue>>, RowsError> {
@@ -63,46 +60,4 @@ fn with_moves<'u>(
         };
     }
     Ok(seen)
-}
-
-/// The conversation that the owner has last read, and the followers that have its long parts.
-#[derive(Default)]
-pub(super) struct SentConversation {
-    pub(super) conversation: Conversation,
-    have_meta: BTreeSet<FollowerId>,
-    have_seen: BTreeSet<FollowerId>,
-}
-
-impl SentConversation {
-    pub(super) fn replace(&mut self, conversation: Conversation) {
-        if conversation.meta != self.conversation.meta {
-            self.have_meta.clear();
-        }
-        if conversation.seen != self.conversation.seen {
-            self.have_seen.clear();
-        }
-        self.conversation = conversation;
-    }
-
-    /// The update for a follower, which must be sent.
-    pub(super) fn update_for(&mut self, follower: FollowerId, interest: Interest) -> ConversationUpdate {
-        let mut news = self.conversation.clone();
-        let keeps_meta = !self.have_meta.insert(follower);
-        let keeps_seen = interest.wants_seen && !self.have_seen.insert(follower);
-        if keeps_meta {
-            news.meta = None;
-        }
-        if keeps_seen || !interest.wants_seen {
-            news.seen = None;
-        }
-        if !interest.wants_seen {
-            self.have_seen.remove(&follower);
-        }
-        ConversationUpdate { news, keeps_meta, keeps_seen }
-    }
-
-    pub(super) fn forget(&mut self, follower: FollowerId) {
-        self.have_meta.remove(&follower);
-        self.have_seen.remove(&follower);
-    }
 }

@@ -1,5 +1,7 @@
 //! A room's summary follows its log, and the user's cursor and grant.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::{QUIET, assert_no_grant, column, create, create_team, grant, rest, revoke, socket};
@@ -319,5 +321,18 @@ async fn partial_list_leaves_out_a_shard_without_an_owner() {
             (column(list["rooms"].as_array().unwrap(), "room"), &list["incomplete"]),
             (rooms, &incomplete)
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_value_shows_a_stream_that_was_abandoned_since_another_lines_value() {
+    let (_cluster, node) = one_node_with(|config| config.ping_interval = Duration::from_hours(1)).await;
+    let mut ann = create_team(&node).await;
+    let opening = json!({ "id": uuid(), "stream": "open", "data": {} });
+    ann.ok("publish", json!({ "room": "team", "messages": [opening] })).await;
+    for progress in ["streaming", "abandoned"] {
+        let reply = ann.ok("watch", summary("team", json!({ "known": progress }))).await;
+        assert_eq!(reply["value"]["last"]["progress"], progress);
+        tokio::time::advance(Duration::from_mins(16)).await;
     }
 }
