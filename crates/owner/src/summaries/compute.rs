@@ -58,7 +58,7 @@ impl Memory {
     }
 
     fn may_have_lines(&self, user: &UserId) -> bool {
-        self.followers.values().any(|follower| follower.askers.may_contain(user))
+        self.followers.values().any(|follower| follower.may_have_lines(user))
     }
 
     /// Replaces the long parts, and notes which of them the followers lack.
@@ -142,7 +142,7 @@ impl Job {
     ) -> Result<Vec<(FollowerId, Report)>, RowsError> {
         if self.progress.bill.is_none() {
             for (follower, ask) in &self.asks {
-                self.memory.followers.entry(*follower).or_default().askers.add(&ask.reader.user);
+                self.memory.followers.entry(*follower).or_default().add_asker(&ask.reader.user);
             }
             self.refuse_debtors(work);
         }
@@ -333,7 +333,7 @@ impl Job {
             let answers = self.progress.answers.remove(&id).unwrap_or_default();
             let mut report = Report { room: self.room.clone(), update: None, marks: Vec::new(), answers };
             let mut unmarked = Vec::new();
-            for user in self.moved.iter().filter(|user| follower.askers.may_contain(user)).cloned() {
+            for user in self.moved.iter().filter(|user| follower.may_have_lines(user)).cloned() {
                 match marks.get(&user) {
                     Some(position) => report.marks.push(Mark { user, position: position.clone() }),
                     None => unmarked.push(user),

@@ -1,14 +1,15 @@
 //! Tracks what one follower has of a room, so that its reports leave that out.
 
-use roomkeeper_delivery::summaries::wire::{Conversation, ConversationUpdate, Interest, Preview, Update};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use super::user_filter::UserFilter;
+use roomkeeper_delivery::summaries::wire::{Conversation, ConversationUpdate, Interest, Preview, Update};
+use roomkeeper_types::UserId;
 
 /// One node that has lines in a room.
 #[derive(Default)]
 pub(super) struct Follower {
-    /// The users for whom it has asked. It has no lines of others, so their cursors do not concern it.
-    pub(super) askers: UserFilter,
+    /// The users for whom it has asked, as a Bloom filter with one hash. With 40 users, it also seems to contain a quarter of all others.
+    askers: u128,
     pub(super) has_preview: bool,
     pub(super) has_meta: bool,
     pub(super) has_seen: bool,
@@ -17,6 +18,14 @@ pub(super) struct Follower {
 }
 
 impl Follower {
+    pub(super) fn add_asker(&mut self, user: &UserId) {
+        self.askers |= bit_of(user);
+    }
+
+    pub(super) fn may_have_lines(&self, user: &UserId) -> bool {
+        self.askers & bit_of(user) != 0
+    }
+
     /// Whether this update of an unchanged room would tell it anything.
     pub(super) fn needs(&self, update: &Update, interest: Interest) -> bool {
         let has_all =
@@ -45,6 +54,10 @@ impl Follower {
         });
         update
     }
+}
+
+fn bit_of(user: &UserId) -> u128 {
+    1 << (BuildHasherDefault::<DefaultHasher>::default().hash_one(user) % u64::from(u128::BITS))
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@ mod parts;
 mod reading;
 mod reported;
 mod reporter;
-mod user_filter;
 
 pub(crate) use conversation::read_meta;
 pub(crate) use parts::read_once;
