@@ -309,7 +309,6 @@ impl Line {
             Record::Grant { user, actions, since } => {
                 Self::Grant { user, actions: names(actions), since: since.offset(), origin: since.origin() }
             }
-            Record::FormerGrant(..) => return Err("only an import names former grants".to_owned()),
             Record::Lineage(_) => return Err("a lineage belongs in the header".to_owned()),
             Record::Author(user) => Self::Author(user),
             Record::Sender(offset, Sender { from, via }) => Self::Sender { offset, from, via },

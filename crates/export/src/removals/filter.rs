@@ -200,7 +200,6 @@ impl Filter {
             Record::Leaf(_)
             | Record::Cursor { user: None, .. }
             | Record::Sender(..)
-            | Record::FormerGrant(..)
             | Record::Lineage(_)
             | Record::Description { meta: None, .. }
             | Record::Timer { .. } => {}

@@ -313,31 +313,6 @@ async fn restore_keeps_the_current_settings_unless_it_is_asked_for_the_saved_one
 }
 
 #[tokio::test(start_paused = true)]
-async fn file_from_another_system_decides_the_members_of_the_room_that_it_replaces() {
-    let (_cluster, first, second) = two_nodes().await;
-    let options = json!({ "presence": true, "proofs": false, "access": "granted" });
-    let header = json!({ "version": 2, "room": "team", "created": 1_767_258_000_000_u64, "first": 1, "next": 1, "options": options });
-    let import = async |query: &str, file: &str| {
-        let answer = second.rest().send(Method::POST, &format!("/v1/rooms/team/import{query}"), file).await;
-        assert!(answer.status.is_success(), "{answer:?}");
-        let stored = export(&first, "team").await;
-        let lines = stored.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-        Vec::from_iter(lines.filter_map(|line| Some(line.get("grant")?["user"].clone())))
-    };
-    let file_with = |member: &str| {
-        let grant = |user| json!({ "grant": { "user": user, "actions": ["history", "delete"], "since": 1 } });
-        let end = json!({ "end": { "records": 2 } });
-        format!("{}\n{}\n{}\n{end}\n", json!({ "export": header }), grant("ann"), grant(member))
-    };
-    assert_eq!(import("", &file_with("eve")).await, ["ann", "eve"]);
-    let rehearsal = export(&first, "team").await;
-    assert_eq!(import("?replace=true", &file_with("cy")).await, ["ann", "cy"]);
-
-    assert!(rest(&first, "ann").delete("/v1/rooms/team?route=proxy").await.status.is_success());
-    assert_eq!(import("", &rehearsal).await, ["ann"]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn page_counts_reactions_and_unread_replies_for_its_reader() {
     let (_cluster, first, second) = two_nodes().await;
     let mut ann = create_team(&first).await;

@@ -36,6 +36,7 @@ mod edits;
 mod events;
 mod fallback;
 mod files;
+mod foreign_files;
 mod ghosts;
 mod grants;
 mod handover;

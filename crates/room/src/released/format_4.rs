@@ -9,7 +9,7 @@ impl Record {
     pub fn needs_format_5(&self) -> bool {
         match self {
             Self::Description { .. } | Self::Notify(..) | Self::Restriction(..) => true,
-            Self::File(_) | Self::Piece(..) | Self::FormerGrant(..) => true,
+            Self::File(_) | Self::Piece(..) => true,
             Self::Message(item) => needs_format_5(&item.payload),
             Self::Hold(hold) => any_needs_format_5(&hold.messages),
             Self::Leaf(_)

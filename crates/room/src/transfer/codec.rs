@@ -7,8 +7,7 @@
 //!          4 │ life                                                                                   abort
 //!          8 │ as 3 │ count u32 │ id (16) … │ (life │ next u64 │ uncounted u64)? │ grants flag        catch up
 //!          9 │ as 8 │ revision u32                                                                    catch up, with settings
-//!         10 │ as 8 │ revision u32?                                                                   catch up, with a successor
-//!         11 │ as 10 │ successor flag │ keep_ms u64                                                   catch up, keeping the replaced room
+//!         10 │ as 8 │ revision u32? │ successor flag │ keep_ms u64? │ count u32 │ (user │ actions u8) …  catch up, in format 8
 //! record   1 │ hash (32)                                  leaf
 //!          2 │ offset u64 │ value                         message
 //!          3 │ value                                      hold
@@ -46,6 +45,8 @@ use crate::tables::lineage::{ANCESTOR_LEN, put_ancestors, read_ancestors};
 
 /// Bytes of the smallest record.
 const RECORD_MIN: usize = 2;
+/// Bytes of the smallest former grant.
+const FORMER_GRANT_MIN: usize = 3;
 /// No record has more bytes than this, apart from those that [`Record::size`] adds.
 const RECORD_FIXED: usize = 64;
 
@@ -79,11 +80,13 @@ impl Step {
                 out.put_flag(*replace);
             }
             Self::CatchUp { life, replace, removals } => {
-                out.put_u8(match removals {
-                    CatchUp { keep_ms: Some(_), .. } => 11,
-                    CatchUp { has_lost_manager: true, .. } => 10,
-                    CatchUp { settings_revision: Some(_), .. } => 9,
-                    _ => 8,
+                let needs_format_8 = removals.has_lost_manager
+                    || removals.keep_ms.is_some()
+                    || !removals.former_grants.is_empty();
+                out.put_u8(match removals.settings_revision {
+                    _ if needs_format_8 => 10,
+                    Some(_) => 9,
+                    None => 8,
                 });
                 out.put_life(*life);
                 out.put_flag(*replace);
@@ -94,14 +97,16 @@ impl Step {
                     out.put_u64(seen.uncounted);
                 });
                 out.put_flag(removals.keeps_grants);
-                if removals.has_lost_manager || removals.keep_ms.is_some() {
+                if needs_format_8 {
                     out.put_option(removals.settings_revision, BufMut::put_u32);
+                    out.put_flag(removals.has_lost_manager);
+                    out.put_option(removals.keep_ms, BufMut::put_u64);
+                    out.put_list(&removals.former_grants, |out, (user, actions)| {
+                        out.put_name(user.as_str());
+                        out.put_u8(actions.bits());
+                    });
                 } else if let Some(revision) = removals.settings_revision {
                     out.put_u32(revision);
-                }
-                if let Some(keep_ms) = removals.keep_ms {
-                    out.put_flag(removals.has_lost_manager);
-                    out.put_u64(keep_ms);
                 }
             }
             Self::Abort(life) => {
@@ -134,7 +139,7 @@ impl Step {
             }
             3 => Self::Finish { life: step.life()?, replace: step.flag()? },
             4 => Self::Abort(step.life()?),
-            tag @ 8..=11 => Self::CatchUp {
+            tag @ 8..=10 => Self::CatchUp {
                 life: step.life()?,
                 replace: step.flag()?,
                 removals: CatchUp {
@@ -148,8 +153,12 @@ impl Step {
                         9 => Some(step.u32()?),
                         _ => step.option(Reader::u32)?,
                     },
-                    has_lost_manager: tag == 10 || (tag == 11 && step.flag()?),
-                    keep_ms: (tag == 11).then(|| step.u64()).transpose()?,
+                    has_lost_manager: tag == 10 && step.flag()?,
+                    keep_ms: if tag == 10 { step.option(Reader::u64)? } else { None },
+                    former_grants: match tag {
+                        10 => step.list(FORMER_GRANT_MIN, |step| Ok((step.user()?, step.actions()?)))?,
+                        _ => Vec::new(),
+                    },
                 },
             },
             _ => return Err("unknown step of an import"),
@@ -175,7 +184,6 @@ impl Record {
                 | Self::Author(Some(user))
                 | Self::Notify(user, _)
                 | Self::Restriction(user, _)
-                | Self::FormerGrant(user, _)
                 | Self::Sender(_, Sender { from: user, .. }) => user.as_str().len(),
                 Self::Row { key, value } => key.len() + value.len(),
                 Self::Timer { event, .. } => event.len(),
@@ -253,11 +261,6 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
             out.put_name(user.as_str());
             put_setting(out, *setting);
         }
-        Record::FormerGrant(user, actions) => {
-            out.put_u8(25);
-            out.put_name(user.as_str());
-            out.put_u8(actions.bits());
-        }
         Record::Restriction(user, until) => {
             out.put_u8(22);
             out.put_name(user.as_str());
@@ -311,7 +314,6 @@ fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
             folder: step.option(Reader::string)?,
         }),
         24 => Record::Piece(step.file_id()?, Piece::read(step, whole)?),
-        25 => Record::FormerGrant(step.user()?, step.actions()?),
         _ => return Err("unknown kind of record"),
     })
 }

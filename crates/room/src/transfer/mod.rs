@@ -32,6 +32,9 @@ pub const IMPORT_IDLE_MS: u64 = 5 * 60 * 1000;
 /// Most redactions of a [`CatchUp`], and most items that it reads. Replicas agree on it: never change it.
 pub const CATCH_UP_MAX: usize = 1_000;
 
+/// Most [former grants](CatchUp::former_grants) of one import, because one command records them all.
+pub const FORMER_GRANTS_MAX: usize = 10_000;
+
 /// The ids of an app's own timers are hashes, so no app can give one this prefix.
 const ERASURE_TIMER: &[u8; 8] = b"erased\x80\0";
 
@@ -140,9 +143,6 @@ pub enum Record {
     Notify(UserId, NotifySetting),
     /// The end of a user's restriction. From format 5 on.
     Restriction(UserId, Timestamp),
-    /// A user's actions in the room that the import replaces. What the staged grants lack of them is recorded as revoked. No export has
-    /// this record. From format 8 on.
-    FormerGrant(UserId, Actions),
     /// A file or thumbnail, which follows its message. An import may leave one out: the message then keeps only the description. From
     /// format 5 on.
     File(FileRecord),
@@ -219,6 +219,9 @@ pub struct CatchUp {
     pub has_lost_manager: bool,
     /// How long a replaced room stays in the [trash](crate::trash). `None`: its rows are deleted at once. Needs format 8.
     pub keep_ms: Option<u64>,
+    /// The members of the replaced room who lose actions, with the actions that they had. The step records that as revoked, if it
+    /// replaces the room. At most [`FORMER_GRANTS_MAX`]. Needs format 8.
+    pub former_grants: Vec<(UserId, Actions)>,
 }
 
 /// The end of a room's log at some moment.

@@ -180,7 +180,7 @@ impl Import {
         let mut catch_up = removals.catch_up().await?;
         self.add_all(staged, removals.grants(&mut catch_up).await?.into_iter()).await?;
         self.add_all(staged, removals.settings(&mut catch_up).await?.into_iter()).await?;
-        self.add_all(staged, removals.former_grants().await?.into_iter()).await?;
+        catch_up.former_grants = removals.former_grants().await?;
         removals.check_erasures()?;
         let last = Step::CatchUp { life, replace: self.replace, removals: catch_up };
         // The sender decides how long its upload takes.

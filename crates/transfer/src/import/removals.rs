@@ -15,10 +15,10 @@ use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::GRANTS_MAX;
 use roomkeeper_room::tombstones::narrow_grant;
-use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, Header, Position, Record};
+use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, FORMER_GRANTS_MAX, Header, Position, Record};
 use roomkeeper_types::{
-    Access, Action, Ancestor, Lineage, MessageId, NotifyLevel, Offset, RestoredLog, RoomName, Timestamp,
-    UserId,
+    Access, Action, Actions, Ancestor, Lineage, MessageId, NotifyLevel, Offset, RestoredLog, RoomName,
+    Timestamp, UserId,
 };
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -61,6 +61,8 @@ pub(crate) struct Removals<'a> {
     keeps_settings: bool,
     /// Whether the file is from another system, and so says who has left its room.
     decides_members: bool,
+    /// The actions that the file grants, if it `decides_members`.
+    staged: BTreeMap<UserId, Actions>,
     /// The export's grants with their lines, held back if `keeps_grants`.
     saved: BTreeMap<UserId, (usize, Grant)>,
     /// The later revocations that the export names. This cluster may not know them.
@@ -86,6 +88,7 @@ impl<'a> Removals<'a> {
             keeps_grants: wants_current && header.options.access == Access::Granted,
             keeps_settings: wants_current,
             decides_members: reader.is_generated() && !wants_current,
+            staged: BTreeMap::new(),
             saved: BTreeMap::new(),
             revocations: reader.as_of().map(|as_of| as_of.revocations.clone()).unwrap_or_default(),
             has_lost_manager: false,
@@ -146,6 +149,10 @@ impl<'a> Removals<'a> {
                         return Err(Error::bad_request(format!("line {line}: the room has too many grants")));
                     }
                 }
+                Some(Record::Grant { user, actions, since }) if self.decides_members => {
+                    self.staged.insert(user.clone(), actions);
+                    left.push((line, Record::Grant { user, actions, since }));
+                }
                 Some(Record::Description { .. } | Record::Notify(..) | Record::Restriction(..))
                     if self.source_of_settings().is_some() => {}
                 Some(record) => left.push((line, record)),
@@ -172,6 +179,7 @@ impl<'a> Removals<'a> {
             settings_revision: None,
             has_lost_manager: false,
             keep_ms: host.keep_deleted_ms().filter(|_| self.import.replace && host.is_upgrade_finished()),
+            former_grants: Vec::new(),
         };
         for original in &self.originals {
             let Some(mut seen) = original.seen else { continue };
@@ -227,13 +235,24 @@ impl<'a> Removals<'a> {
             .collect())
     }
 
-    /// The members of the replaced room, if the file decides who stays. So no restore brings the others back.
-    pub(crate) async fn former_grants(&self) -> Result<Vec<Numbered>, Error> {
+    /// The members of the replaced room from whom the file takes actions, if it decides who stays. So no restore gives them back.
+    pub(crate) async fn former_grants(&self) -> Result<Vec<(UserId, Actions)>, Error> {
         let replaced = self.originals.iter().find(|it| it.name == self.import.room && it.is_granted);
         let records_revocations = self.decides_members && self.import.rooms.host().is_upgrade_finished();
         let Some(replaced) = replaced.filter(|_| records_revocations) else { return Ok(Vec::new()) };
         let grants = self.current_grants(replaced).await?.into_values();
-        Ok(grants.map(|(line, grant)| (line, Record::FormerGrant(grant.user, grant.actions))).collect())
+        let mut former: Vec<_> = grants.map(|(_, grant)| (grant.user, grant.actions)).collect();
+        former.retain(|(user, actions)| {
+            self.staged.get(user).is_none_or(|staged| !includes(*staged, *actions))
+        });
+        if former.len() > FORMER_GRANTS_MAX {
+            let why = format!(
+                "the file takes actions from {} members, and an import from at most {FORMER_GRANTS_MAX}: revoke some first",
+                former.len()
+            );
+            return Err(Error::new(ErrorCode::TooLarge, why));
+        }
+        Ok(former)
     }
 
     /// The latest grants of those of these users who have lost actions, as the originals and the export know them.
@@ -364,6 +383,10 @@ impl<'a> Removals<'a> {
         };
         rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error).flatten()
     }
+}
+
+pub(crate) fn includes(actions: Actions, others: Actions) -> bool {
+    others.iter().all(|action| actions.has(action))
 }
 
 fn position(answer: &Answer) -> Option<Position> {

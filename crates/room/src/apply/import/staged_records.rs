@@ -87,9 +87,6 @@ impl Staging {
                 self.add_cursor(run, (user, consumer), offset, stamp.time)
             }
             Record::Grant { user, actions, since } => self.add_grant(run, &user, actions, since),
-            Record::FormerGrant(user, actions) => {
-                Ok(self.room.record_grant(run, &user, actions, stamp.time)?)
-            }
             Record::Lineage(ancestors) => {
                 self.room.set_lineage(run, ancestors);
                 Ok(())

@@ -11,7 +11,7 @@
 use std::collections::HashMap;
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
+use roomkeeper_types::{Actions, LifeId, Offset, RoomName, Timestamp, UserId};
 
 use crate::apply::removal::retention::{TRIM_MAX, after};
 use crate::apply::run::open::OpenRoom;
@@ -118,11 +118,20 @@ impl<'r, R: Rows> Applier<'r, R> {
                 }
                 self.add(stamp, (&import.room, life), before, records)
             }
-            Step::Finish { life, replace } => self.finish(stamp.time, import, life, (replace, None), effects),
-            Step::CatchUp { life, replace, removals } => {
-                let keep_ms = removals.keep_ms;
+            Step::Finish { life, replace } => {
+                self.finish(stamp.time, import, life, (replace, None, &[]), effects)
+            }
+            Step::CatchUp { life, replace, mut removals } => {
+                let (keep_ms, former_grants) =
+                    (removals.keep_ms, std::mem::take(&mut removals.former_grants));
                 if self.catch_up(stamp, import, life, removals, effects)? {
-                    return self.finish(stamp.time, import, life, (replace, keep_ms), effects);
+                    return self.finish(
+                        stamp.time,
+                        import,
+                        life,
+                        (replace, keep_ms, &former_grants),
+                        effects,
+                    );
                 }
                 self.discard(life)?;
                 Ok(Outcome::Discarded {
@@ -197,7 +206,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         now: Timestamp,
         import: &Import,
         life: LifeId,
-        (replace, keep_ms): (bool, Option<u64>),
+        (replace, keep_ms, former_grants): (bool, Option<u64>, &[(UserId, Actions)]),
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
         let slot = self.enter(&import.room, import.placed)?;
@@ -231,6 +240,10 @@ impl<'r, R: Rows> Applier<'r, R> {
         run.writes.delete(keys::staging(life));
         room.record_import_end(run)?;
         room.record_comeback(run, now)?;
+        for (user, actions) in former_grants {
+            run.meter.count(1, 0)?;
+            room.record_grant(run, user, *actions, now)?;
+        }
         run.release_timers(life, 0, now)?;
         if room.row.tallies.grants > 0 {
             run.put_due(Due { time: now, life, what: DueKind::Grants(room.row.tallies.grants) });

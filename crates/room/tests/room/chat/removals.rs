@@ -57,6 +57,7 @@ impl Shard {
                 settings_revision,
                 has_lost_manager: false,
                 keep_ms: (self.rules >= Rules::Format8).then_some(super::trash::KEEP_MS),
+                former_grants: Vec::new(),
             },
         })
     }

@@ -461,9 +461,10 @@ fn undelete_and_the_step_that_keeps_a_replaced_room_keep_their_bytes() {
         settings_revision: Some(2),
         has_lost_manager: true,
         keep_ms: Some(9),
+        former_grants: vec![("a".parse().unwrap(), roomkeeper_types::Actions::NONE)],
     };
     let step = Step::CatchUp { life: LifeId::NONE, replace: true, removals };
-    let expected = format!("0b {life} 01 00000000 00 00 0100000002 01 0000000000000009");
+    let expected = format!("0a {life} 01 00000000 00 00 0100000002 01 010000000000000009 00000001 0161 00");
     assert_eq!(hex(&step.encode()), expected.replace(' ', ""));
     assert_eq!(Step::decode(&step.encode()), Ok(step));
 }

@@ -1,0 +1,92 @@
+//! Importing a file from another system.
+
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::common::{Served, two_nodes};
+use crate::grants::rest;
+use crate::transfer::export;
+
+/// In the year 2020.
+pub(crate) const CREATED: u64 = 1_600_000_000_000;
+
+pub(crate) fn id(number: u64) -> String {
+    format!("00000000-0000-4000-8000-{number:012x}")
+}
+
+/// Ann's message, which was written `number` seconds after the room's creation.
+pub(crate) fn message(number: u64, attributes: Value) -> Value {
+    let (id, time) = (id(number), CREATED + number * 1_000);
+    json!({ "message": { "epoch": 1, "id": id, "from": "ann", "time": time, "data": number, "attributes": attributes } })
+}
+
+pub(crate) fn grant(user: &str) -> Value {
+    json!({ "grant": { "user": user, "actions": ["publish", "subscribe", "history", "delete"], "since": 1 } })
+}
+
+pub(crate) fn title(title: &str) -> Value {
+    json!({ "description": { "meta": { "title": title } } })
+}
+
+/// A file for the private room `team`. It numbers the messages.
+pub(crate) fn file(records: &[Value]) -> String {
+    let mut records = records.to_vec();
+    let mut next = 1;
+    for message in records.iter_mut().filter_map(|record| record.get_mut("message")) {
+        message["offset"] = next.into();
+        next += 1;
+    }
+    let options = json!({ "presence": true, "proofs": false, "access": "granted" });
+    let header = json!({ "version": 2, "room": "team", "created": CREATED, "first": 1, "next": next, "options": options });
+    let end = json!({ "end": { "records": records.len() } });
+    [json!({ "export": header })]
+        .iter()
+        .chain(&records)
+        .chain([&end])
+        .map(|line| format!("{line}\n"))
+        .collect()
+}
+
+pub(crate) async fn import(node: &Served, query: &str, file: &str) -> Value {
+    node.rest().send(Method::POST, &format!("/v1/rooms/team/import{query}"), file).await.body
+}
+
+/// One field of each line of this kind in the export of `team`.
+pub(crate) async fn stored(node: &Served, kind: &str, field: &str) -> Vec<Value> {
+    let export = export(node, "team").await;
+    let lines = export.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    lines.filter_map(|line| Some(line.get(kind)?[field].clone())).collect()
+}
+
+async fn delete(node: &Served) {
+    assert!(rest(node, "ann").delete("/v1/rooms/team?route=proxy").await.status.is_success());
+}
+
+#[tokio::test(start_paused = true)]
+async fn file_decides_the_members_and_the_description_of_the_room_that_it_replaces() {
+    let (_cluster, first, second) = two_nodes().await;
+    import(&second, "", &file(&[title("Rehearsal"), grant("ann"), grant("eve")])).await;
+    let rehearsal = export(&first, "team").await;
+    import(&second, "?replace=true", &file(&[title("Team"), grant("ann"), grant("cy")])).await;
+    assert_eq!(stored(&first, "grant", "user").await, ["ann", "cy"]);
+    assert_eq!(stored(&first, "description", "meta").await, [json!({ "title": "Team" })]);
+
+    delete(&first).await;
+    import(&second, "", &rehearsal).await;
+    assert_eq!(stored(&first, "grant", "user").await, ["ann"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacement_that_fails_in_its_last_step_removes_nobody() {
+    let (_cluster, first, second) = two_nodes().await;
+    import(&second, "", &file(&[grant("ann"), grant("eve")])).await;
+    let saved = export(&first, "team").await;
+    let with_file = message(1, json!({ "files": [{ "id": id(9), "name": "a", "size": 3 }] }));
+    let without_bytes = json!({ "file": { "id": id(9), "offset": 1, "size": 3 } });
+    let refused = import(&second, "?replace=true", &file(&[with_file, without_bytes, grant("ann")])).await;
+    assert!(refused["error"]["message"].as_str().unwrap().contains("lacks some of its bytes"), "{refused}");
+
+    delete(&first).await;
+    import(&second, "", &saved).await;
+    assert_eq!(stored(&first, "grant", "user").await, ["ann", "eve"]);
+}
