@@ -238,6 +238,7 @@ paths:
                   life: {type: string}
                   messages: {type: integer, minimum: 0}
                   changed_options: {type: object, description: The `access` and the limits of retention that the cluster's settings have given the room in place of the file's.}
+                  left_out: {type: object, description: "How many lines were not stored as they are, by their kind. `expired` counts the messages that are too old for the room's retention.", additionalProperties: {type: integer, minimum: 1}}
                   kept_removals: {type: boolean, description: Whether the removals since the export were applied. False only while a node runs an earlier release.}
                   unsorted_line: {type: integer, minimum: 1, description: The first line whose message is older than the one before it. Absent if the times are in order.}
         default: {$ref: "#/components/responses/Refused"}

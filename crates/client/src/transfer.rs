@@ -1,5 +1,6 @@
 //! Exporting and importing rooms. The client passes the bytes on without reading them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,10 @@ pub struct Imported {
     /// The access and the limits of retention that the cluster's settings have given it in place of the export's.
     #[serde(default)]
     pub changed_options: roomkeeper_protocol::RoomOptions,
+    /// How many lines of the export were not stored as they are, by their kind. `expired` counts the messages that are too old for the
+    /// room's retention.
+    #[serde(default)]
+    pub left_out: BTreeMap<String, u64>,
     /// Whether the removals since the export were applied. False only while a node runs an earlier release.
     #[serde(default)]
     pub kept_removals: bool,

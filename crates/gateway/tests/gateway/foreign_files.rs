@@ -24,6 +24,10 @@ pub(crate) fn grant(user: &str) -> Value {
     json!({ "grant": { "user": user, "actions": ["publish", "subscribe", "history", "delete"], "since": 1 } })
 }
 
+pub(crate) fn cursor(user: &str, consumer: &str, offset: u64) -> Value {
+    json!({ "cursor": { "user": user, "consumer": consumer, "offset": offset } })
+}
+
 pub(crate) fn title(title: &str) -> Value {
     json!({ "description": { "meta": { "title": title } } })
 }
@@ -37,14 +41,10 @@ pub(crate) fn file(records: &[Value]) -> String {
         next += 1;
     }
     let options = json!({ "presence": true, "proofs": false, "access": "granted" });
-    let header = json!({ "version": 2, "room": "team", "created": CREATED, "first": 1, "next": next, "options": options });
+    let header =
+        json!({ "version": 2, "room": "team", "created": CREATED, "first": 1, "next": next, "options": options });
     let end = json!({ "end": { "records": records.len() } });
-    [json!({ "export": header })]
-        .iter()
-        .chain(&records)
-        .chain([&end])
-        .map(|line| format!("{line}\n"))
-        .collect()
+    [json!({ "export": header })].iter().chain(&records).chain([&end]).map(|line| format!("{line}\n")).collect()
 }
 
 pub(crate) async fn import(node: &Served, query: &str, file: &str) -> Value {
@@ -58,6 +58,13 @@ pub(crate) async fn stored(node: &Served, kind: &str, field: &str) -> Vec<Value>
     lines.filter_map(|line| Some(line.get(kind)?[field].clone())).collect()
 }
 
+/// The messages that count in the user's badge.
+pub(crate) async fn badge(node: &Served, user: &str) -> Value {
+    // The sweep lists an imported room for its members.
+    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    rest(node, user).post("/v1/unread", json!({})).await.body["users"][user]["messages"].clone()
+}
+
 async fn delete(node: &Served) {
     assert!(rest(node, "ann").delete("/v1/rooms/team?route=proxy").await.status.is_success());
 }
@@ -67,12 +74,13 @@ async fn file_decides_the_members_and_the_description_of_the_room_that_it_replac
     let (_cluster, first, second) = two_nodes().await;
     import(&second, "", &file(&[title("Rehearsal"), grant("ann"), grant("eve")])).await;
     let rehearsal = export(&first, "team").await;
-    import(&second, "?replace=true", &file(&[title("Team"), grant("ann"), grant("cy")])).await;
+    let imported = import(&second, "?replace=true", &file(&[title("Team"), grant("ann"), grant("cy")])).await;
     assert_eq!(stored(&first, "grant", "user").await, ["ann", "cy"]);
     assert_eq!(stored(&first, "description", "meta").await, [json!({ "title": "Team" })]);
+    assert_eq!(imported["left_out"], json!({}));
 
     delete(&first).await;
-    import(&second, "", &rehearsal).await;
+    assert_eq!(import(&second, "", &rehearsal).await["left_out"], json!({ "grant": 1 }));
     assert_eq!(stored(&first, "grant", "user").await, ["ann"]);
 }
 
@@ -89,4 +97,43 @@ async fn replacement_that_fails_in_its_last_step_removes_nobody() {
     delete(&first).await;
     import(&second, "", &saved).await;
     assert_eq!(stored(&first, "grant", "user").await, ["ann", "eve"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn read_position_covers_threads_unless_the_file_has_a_start() {
+    let (_cluster, node, _other) = two_nodes().await;
+    let reply = message(2, json!({ "ref": id(1), "thread": true, "mentions": { "users": ["bob", "cy"] } }));
+    let cursors = [cursor("bob", "read", 2), cursor("cy", "read", 2), cursor("cy", "~start", 1)];
+    let records = [&[message(1, Value::Null), reply], &cursors[..], &[grant("bob"), grant("cy")]].concat();
+    assert_eq!(import(&node, "", &file(&records)).await["messages"], 2);
+    assert_eq!([badge(&node, "bob").await, badge(&node, "cy").await], [0, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn import_reports_the_lines_that_it_has_left_out() {
+    let (_cluster, node, other) = two_nodes().await;
+    let messages = [message(1, Value::Null), message(2, Value::Null)];
+    import(&node, "", &file(&[&[title("Rehearsal"), grant("ann")], &messages[..]].concat())).await;
+    let redaction = json!({ "messages": [{ "id": id(3), "kind": "redaction", "ref": id(1) }] });
+    let redacted = rest(&node, "ann").post("/v1/rooms/team/messages?route=proxy", redaction).await;
+    assert!(redacted.status.is_success(), "{redacted:?}");
+
+    let muted = json!({ "notify": { "user": "ann", "level": "none" } });
+    let later = file(&[&[title("Team"), grant("ann"), grant("cy"), muted], &messages[..]].concat());
+    let imported = import(&other, "?replace=true&grants=current", &later).await;
+    assert_eq!(imported["left_out"], json!({ "description": 1, "grant": 1, "message": 1, "notify": 1 }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn redaction_in_a_file_removes_the_content_of_its_message() {
+    let (_cluster, node, _other) = two_nodes().await;
+    import(&node, "", &file(&[message(1, Value::Null), message(2, Value::Null), redaction(3, 1)])).await;
+    assert_eq!(stored(&node, "message", "data").await, [Value::Null, json!(2), Value::Null]);
+}
+
+pub(crate) fn redaction(number: u64, target: u64) -> Value {
+    let mut line = message(number, json!({ "kind": "redaction", "ref": id(target) }));
+    line["message"].as_object_mut().unwrap().remove("data");
+    line["message"]["withheld"] = true.into();
+    line
 }

@@ -29,7 +29,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::backups::{Bar, open, place};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
-use crate::room::transfer::{Grants, note_changed_options, upload};
+use crate::room::transfer::{Grants, note_changes, upload};
 
 /// A removal during the restore of a room can make it start over.
 const RESTORE_ATTEMPTS: u32 = 5;
@@ -255,7 +255,7 @@ async fn restore(
         }
     };
     println!("Restored {name} from backup {id}, with {}.", print::count(imported.messages, "message"));
-    note_changed_options(&imported);
+    note_changes(&imported);
     // Only a missing room can be restored under its own name without --replace.
     if !replace && *name == room {
         eprintln!("warning: {room} has the backup's restrictions and mutes: repeat any later ones");

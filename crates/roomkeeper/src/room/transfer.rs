@@ -134,7 +134,7 @@ pub(super) async fn import(
              may delete some late. If you generated the file, sort it by time, and import again with --replace"
         );
     }
-    note_changed_options(&imported);
+    note_changes(&imported);
     if json {
         return print::json(&imported);
     }
@@ -151,9 +151,25 @@ fn has_times_in_other_unit(piece: &[u8]) -> bool {
     times.any(|time| TIMES_IN_SECONDS.contains(&time) || time >= TIME_IN_MICROSECONDS_MIN)
 }
 
-/// Tells the operator what the cluster's settings have changed in an imported room.
-pub(crate) fn note_changed_options(imported: &Imported) {
-    let Imported { room, changed_options: changed, .. } = imported;
+/// Names one entry of [`Imported::left_out`], and the possible reasons.
+pub(crate) fn describe_left_out(kind: &str, count: u64) -> String {
+    const CURRENT: &str = "the room's current state or a later removal decides; see --grants";
+    let (noun, reason) = match kind {
+        "message" => ("message", "a redaction, an erasure or the room's rules forbid the content"),
+        "expired" => ("message", "too old for the room's retention"),
+        "grant" | "description" | "restriction" => (kind, CURRENT),
+        "notify" => ("notification setting", CURRENT),
+        _ => (kind, "its message or user was removed, or the room cannot take it"),
+    };
+    format!("{} ({reason})", print::count(count, noun))
+}
+
+/// Tells the operator how an imported room differs from its file.
+pub(crate) fn note_changes(imported: &Imported) {
+    let Imported { room, changed_options: changed, left_out, .. } = imported;
+    for (kind, count) in left_out {
+        eprintln!("note: left out of {room}: {}", describe_left_out(kind, *count));
+    }
     if changed.access.is_some() {
         eprintln!(
             "note: gateway.granted_rooms or its app makes {room} private: admit users with `roomkeeper room grant`"

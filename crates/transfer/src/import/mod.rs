@@ -2,6 +2,8 @@
 //! and the import follows a room that moves.
 
 mod files;
+mod left_out;
+mod read_marks;
 mod removals;
 mod step;
 
@@ -22,11 +24,13 @@ use roomkeeper_protocol::{self as protocol, Cause, Error, ErrorCode};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::RoomOptions;
 use roomkeeper_room::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
-use roomkeeper_types::{LifeId, RoomName};
+use roomkeeper_types::{Access, LifeId, RoomName};
 use serde::Serialize;
 use tokio::time::Instant;
 
 use files::FileCopier;
+use left_out::LeftOut;
+use read_marks::ReadMarks;
 use removals::{Numbered, Removals, overtaken};
 
 pub use removals::GrantSource;
@@ -65,6 +69,7 @@ pub struct Imported {
     pub(crate) messages: u64,
     /// The options that the cluster has given it in place of the export's.
     changed_options: protocol::RoomOptions,
+    left_out: LeftOut,
     kept_removals: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     unsorted_line: Option<usize>,
@@ -117,8 +122,9 @@ impl Import {
         let changed_options = changes(exported, header.options);
         let removals = Removals::open(self, &reader, &header).await?;
         let header = Header { creator: removals.creator(), ..header };
+        let options = header.options;
         let life = self.step(Step::Begin { header, replace: self.replace }, &[]).await?;
-        let imported = self.complete((life, changed_options), removals, &mut reader, input).await;
+        let imported = self.complete((life, options, changed_options), removals, &mut reader, input).await;
         if imported.is_err()
             && let Err(error) = self.step(Step::Abort(life), &[]).await
         {
@@ -149,7 +155,7 @@ impl Import {
 
     async fn complete(
         &self,
-        (life, changed_options): (LifeId, protocol::RoomOptions),
+        (life, options, changed_options): (LifeId, RoomOptions, protocol::RoomOptions),
         mut removals: Removals<'_>,
         reader: &mut Reader,
         input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
@@ -157,13 +163,22 @@ impl Import {
         let staged = &mut Staged { life, records: 0, touched: Instant::now() };
         let files = &mut FileCopier::new(&self.rooms, life.shard);
         let mut batch = Batch::default();
+        let mut read_marks = ReadMarks::default();
+        let has_one_position = reader.is_generated() && options.access == Access::Granted;
+        let now = self.rooms.host().clock().now();
+        let mut expired = 0;
 
         batch.push((reader.line(), Record::Lineage(reader.lineage().to_vec())));
         let messages = loop {
             match next_part(reader, input).await? {
                 Part::Record(record) => {
+                    expired += u64::from(
+                        matches!(&record, Record::Message(item) if options.has_expired(item.time, now)),
+                    );
                     if let Some(full) = batch.push((reader.line(), record)) {
-                        self.copy(staged, files, removals.filter(full).await?).await?;
+                        let records = removals.filter(full).await?;
+                        read_marks.note(&records);
+                        self.copy(staged, files, records).await?;
                         if staged.touched.elapsed() >= KEEP_ALIVE {
                             // Repeating this record changes nothing.
                             let lineage = Record::Lineage(reader.lineage().to_vec());
@@ -175,7 +190,12 @@ impl Import {
                 Part::Header(_) => return Err(Error::new(ErrorCode::Internal, "the export has two headers")),
             }
         };
-        self.copy(staged, files, removals.filter(batch.records).await?).await?;
+        let records = removals.filter(batch.records).await?;
+        read_marks.note(&records);
+        self.copy(staged, files, records).await?;
+        if has_one_position {
+            self.add_all(staged, read_marks.into_starts()).await?;
+        }
         self.add_all(staged, removals.announcements()).await?;
         let mut catch_up = removals.catch_up().await?;
         self.add_all(staged, removals.grants(&mut catch_up).await?.into_iter()).await?;
@@ -193,11 +213,14 @@ impl Import {
             Err(error) if error.code.is_unknown() => self.record(503, messages),
             Err(_) => {}
         }
+        let mut left_out = removals.into_left_out();
+        left_out.add("expired", expired);
         finished.map(|life| Imported {
             room: self.room.clone(),
             life,
             messages,
             changed_options,
+            left_out,
             kept_removals: true,
             unsorted_line: reader.unsorted_line(),
         })

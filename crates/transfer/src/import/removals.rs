@@ -13,9 +13,9 @@ use roomkeeper_host::Deadline;
 use roomkeeper_owner::{Call, LocalRoom, Rooms};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_relay::Failure;
-use roomkeeper_room::GRANTS_MAX;
 use roomkeeper_room::tombstones::narrow_grant;
 use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, FORMER_GRANTS_MAX, Header, Position, Record};
+use roomkeeper_room::{GRANTS_MAX, RESTRICTIONS_MAX, SETTINGS_MAX};
 use roomkeeper_types::{
     Access, Action, Actions, Ancestor, Lineage, MessageId, NotifyLevel, Offset, RestoredLog, RoomName,
     Timestamp, UserId,
@@ -23,6 +23,7 @@ use roomkeeper_types::{
 use serde::Deserialize;
 use tokio::time::Instant;
 
+use crate::import::left_out::{LeftOut, kind_of};
 use crate::import::{Import, answer_import};
 
 /// The grants that an imported room gets, and with them its description, notification settings and restrictions.
@@ -69,6 +70,9 @@ pub(crate) struct Removals<'a> {
     revocations: Vec<Grant>,
     /// Whether the grant of a manager was left out, because that user has gone since.
     has_lost_manager: bool,
+    /// The export's description, settings and restrictions, if an original's replace them.
+    saved_settings: Vec<Record>,
+    left_out: LeftOut,
 }
 
 impl<'a> Removals<'a> {
@@ -92,6 +96,8 @@ impl<'a> Removals<'a> {
             saved: BTreeMap::new(),
             revocations: reader.as_of().map(|as_of| as_of.revocations.clone()).unwrap_or_default(),
             has_lost_manager: false,
+            saved_settings: Vec::new(),
+            left_out: LeftOut::default(),
         };
         for name in copy.into_iter().chain([exported]) {
             let original = removals.find(name).await?;
@@ -139,7 +145,12 @@ impl<'a> Removals<'a> {
                 left.extend(self.filter.take_events().into_iter().map(|event| (line, event)));
             }
             let is_manager = matches!(&record, Record::Grant { actions, .. } if actions.has(Action::Manage));
-            match self.filter.pass(record).map_err(refusal)? {
+            let (kind, had_content) = (kind_of(&record), has_content(&record));
+            let passed = self.filter.pass(record).map_err(refusal)?;
+            if passed.as_ref().is_none_or(|record| had_content && !has_content(record)) {
+                self.left_out.add_kind(kind);
+            }
+            match passed {
                 None => self.has_lost_manager |= is_manager,
                 Some(Record::Grant { user, actions, since }) if self.keeps_grants && !actions.is_empty() => {
                     if self.saved.insert(user.clone(), (line, Grant::new(user, actions, since))).is_some() {
@@ -153,8 +164,14 @@ impl<'a> Removals<'a> {
                     self.staged.insert(user.clone(), actions);
                     left.push((line, Record::Grant { user, actions, since }));
                 }
-                Some(Record::Description { .. } | Record::Notify(..) | Record::Restriction(..))
-                    if self.source_of_settings().is_some() => {}
+                Some(
+                    record @ (Record::Description { .. } | Record::Notify(..) | Record::Restriction(..)),
+                ) if self.source_of_settings().is_some() => {
+                    match self.saved_settings.len() <= SETTINGS_MAX as usize + RESTRICTIONS_MAX as usize {
+                        true => self.saved_settings.push(record),
+                        false => self.left_out.add_record(&record),
+                    }
+                }
                 Some(record) => left.push((line, record)),
             }
         }
@@ -205,7 +222,7 @@ impl<'a> Removals<'a> {
     }
 
     /// The grants that take the place of those that [`Removals::filter`] has held back. `catch_up` is told if a manager is missing.
-    pub(crate) async fn grants(&self, catch_up: &mut CatchUp) -> Result<Vec<Numbered>, Error> {
+    pub(crate) async fn grants(&mut self, catch_up: &mut CatchUp) -> Result<Vec<Numbered>, Error> {
         let current = self.originals.iter().find(|original| self.keeps_grants && original.is_granted);
         let mut grants = match current {
             Some(original) => self.current_grants(original).await?,
@@ -225,6 +242,11 @@ impl<'a> Removals<'a> {
             grants.remove(&erased.user);
         }
         grants.retain(|_, (_, grant)| !grant.actions.is_empty());
+        let is_given = |saved: &Grant| {
+            grants.get(&saved.user).is_some_and(|(_, it)| includes(it.actions, saved.actions))
+        };
+        let withheld = self.saved.values().filter(|(_, saved)| !is_given(saved)).count();
+        self.left_out.add("grant", withheld as u64);
         // Today's grants have the successors of the export's managers already.
         let has_lost_manager = (self.has_lost_manager && current.is_none())
             || managers.iter().any(|user| !grants.contains_key(user));
@@ -285,7 +307,7 @@ impl<'a> Removals<'a> {
     }
 
     /// Today's description, settings and restrictions. No item records their changes, so `catch_up` is told which revision these are.
-    pub(crate) async fn settings(&self, catch_up: &mut CatchUp) -> Result<Vec<Numbered>, Error> {
+    pub(crate) async fn settings(&mut self, catch_up: &mut CatchUp) -> Result<Vec<Numbered>, Error> {
         let Some(original) = self.source_of_settings() else { return Ok(Vec::new()) };
         let answer = self.ask_again(original, Question::Description).await?;
         let Description { meta, receipts, revision } = answer.description.ok_or_else(overtaken)?;
@@ -304,11 +326,30 @@ impl<'a> Removals<'a> {
             restrictions.remove(&erased.user);
         }
 
+        let now = self.import.rooms.host().clock().now();
+        for saved in &self.saved_settings {
+            let is_current = match saved {
+                Record::Notify(user, setting) => settings.get(user) == Some(setting),
+                Record::Restriction(user, until) => *until <= now || restrictions.get(user) == Some(until),
+                Record::Description { meta: saved, receipts: had } => {
+                    saved.as_deref() == meta.as_deref() && *had == receipts
+                }
+                _ => true,
+            };
+            if !is_current {
+                self.left_out.add_record(saved);
+            }
+        }
+
         let mut records =
             vec![Record::Description { meta: meta.map(Into::into), receipts: receipts && self.keeps_grants }];
         records.extend(settings.into_iter().map(|(user, setting)| Record::Notify(user, setting)));
         records.extend(restrictions.into_iter().map(|(user, until)| Record::Restriction(user, until)));
         Ok(records.into_iter().map(|record| (0, record)).collect())
+    }
+
+    pub(crate) fn into_left_out(self) -> LeftOut {
+        self.left_out
     }
 
     async fn read_pages<T>(
@@ -383,6 +424,10 @@ impl<'a> Removals<'a> {
         };
         rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error).flatten()
     }
+}
+
+pub(crate) fn has_content(record: &Record) -> bool {
+    matches!(record, Record::Message(item) if item.has_content())
 }
 
 pub(crate) fn includes(actions: Actions, others: Actions) -> bool {

@@ -10,7 +10,7 @@ use super::staging::Staging;
 use crate::Rows;
 use crate::apply::access::grants::GRANTS_MAX;
 use crate::apply::conversation::description::check_description;
-use crate::apply::messages::edits::kind_of;
+use crate::apply::messages::edits::{change_of, kind_of};
 use crate::apply::run::overlay::{Run, Stamp};
 use crate::apply::{Refusal, Stop};
 use crate::entry::command::{CursorId, Rules};
@@ -145,6 +145,14 @@ impl Staging {
         let items =
             self.room.log.append(run.rows, &mut run.writes, &mut self.room.row, run.rules, accepted)?;
         self.room.index(run, &items)?;
+        // In an export the target has lost its content already, but not in a file from another system.
+        if let Some((ItemKind::Redaction, target)) = change_of(items[0].payload.attributes().as_deref())
+            && run.rules >= Rules::Format8
+            && let Some(offset) = self.room.kept_offset(run, target)?
+            && self.room.item(run, offset)?.has_content()
+        {
+            self.room.redact(run, target)?;
+        }
         Ok(self.room.remove_late_parts(run, &items, now)?)
     }
 

@@ -214,6 +214,12 @@ impl RoomOptions {
         }
     }
 
+    /// Whether a message of this time is too old to keep.
+    #[must_use]
+    pub fn has_expired(&self, time: Timestamp, now: Timestamp) -> bool {
+        self.retain_ms.is_some_and(|retain_ms| time.millis().saturating_add(retain_ms) <= now.millis())
+    }
+
     /// Whether a room keeps too many items or bytes. The newest item is never too much.
     pub(crate) fn is_exceeded_by(&self, items: u64, bytes: u64) -> bool {
         let is_above = |kept: u64, limit: Option<u64>| limit.is_some_and(|limit| kept > limit);
