@@ -216,6 +216,7 @@ paths:
       summary: Creates the room from an export, all of it or nothing. Requires the role `admin`.
       parameters:
         - {name: replace, in: query, description: Delete an existing room once the import is complete., schema: {type: boolean, default: false}}
+        - {name: append, in: query, description: "Add what an existing room lacks, in steps: see export.md. Needs `manage`, and excludes `replace`.", schema: {type: boolean, default: false}}
         - name: grants
           in: query
           description: The grants of the exported room today, or those in the export. The default is `saved` for a copy under a new name or a file from another system, and otherwise `current`.
@@ -227,7 +228,7 @@ paths:
           application/octet-stream: {schema: {type: string, format: binary}}
       responses:
         "200":
-          description: The room exists, with a new life.
+          description: The room exists. Its life is new, unless the file was appended.
           content:
             application/json:
               schema:
@@ -237,6 +238,8 @@ paths:
                   room: {$ref: "#/components/schemas/RoomName"}
                   life: {type: string}
                   messages: {type: integer, minimum: 0}
+                  known: {type: integer, minimum: 0, description: "The messages that an append has skipped, because the room had them."}
+                  changed_grants: {type: integer, minimum: 0, description: How many changes of grants an append has made.}
                   changed_options: {type: object, description: The `access` and the limits of retention that the cluster's settings have given the room in place of the file's.}
                   left_out: {type: object, description: "How many lines were not stored as they are, by their kind. `expired` counts the messages that are too old for the room's retention.", additionalProperties: {type: integer, minimum: 1}}
                   kept_removals: {type: boolean, description: Whether the removals since the export were applied. False only while a node runs an earlier release.}

@@ -25,10 +25,16 @@ const STALL_MAX: Duration = Duration::from_secs(120);
 pub struct Imported {
     /// Its name.
     pub room: RoomName,
-    /// Its life, which no room had before.
+    /// Its life, which is new unless the file was appended.
     pub life: LifeId,
-    /// The messages of the export. The room's retention may trim some at once.
+    /// The messages of the export. The room's retention may trim some at once. After an append, the new ones.
     pub messages: u64,
+    /// The messages that an append has skipped, because the room had them.
+    #[serde(default)]
+    pub known: u64,
+    /// How many changes of grants an append has made.
+    #[serde(default)]
+    pub changed_grants: u64,
     /// The access and the limits of retention that the cluster's settings have given it in place of the export's.
     #[serde(default)]
     pub changed_options: roomkeeper_protocol::RoomOptions,
@@ -97,7 +103,33 @@ impl Client {
         replace: bool,
         grants: Option<GrantSource>,
     ) -> Result<Imported, Error> {
-        let mut query = vec![("replace", replace.to_string())];
+        self.send_export(room, export, ("replace", replace), grants).await
+    }
+
+    /// Adds what a live room lacks of a file in the format of exports, or creates the room. It is safe to repeat, and a failed call may
+    /// have added a part. Requires the role `admin` and the actions `create` and `manage`.
+    ///
+    /// Without `grants`, a file from another system decides the room's members and description.
+    ///
+    /// # Errors
+    /// As [`Client::import_room`]; `conflict`: the file is of a private room, and the room is open.
+    pub async fn append_to_room(
+        &self,
+        room: &RoomName,
+        export: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
+        grants: Option<GrantSource>,
+    ) -> Result<Imported, Error> {
+        self.send_export(room, export, ("append", true), grants).await
+    }
+
+    async fn send_export(
+        &self,
+        room: &RoomName,
+        export: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
+        (mode, is_set): (&'static str, bool),
+        grants: Option<GrantSource>,
+    ) -> Result<Imported, Error> {
+        let mut query = vec![(mode, is_set.to_string())];
         query.extend(grants.map(|grants| match grants {
             GrantSource::Current => ("grants", "current".to_owned()),
             GrantSource::Saved => ("grants", "saved".to_owned()),

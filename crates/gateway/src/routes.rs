@@ -324,7 +324,7 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (_, CENTRIFUGE_SOCKET) => &["format", "cf_protocol", "cf_protocol_version", "cf_ws_frame_ping_pong"],
         (_, EXPORT | UPLOADS | UPLOADS_SLASH | UPLOAD) => &["life"],
         (_, FILE) => &["life", "ticket", "download"],
-        (_, IMPORT) => &["replace", "grants"],
+        (_, IMPORT) => &["replace", "append", "grants"],
         (_, SESSIONS) => &["id", "timeout_ms"],
         (&Method::POST, SESSION) => &["id", "timeout_ms", "else"],
         (_, SESSION) => &["id", "timeout_ms"],

@@ -39,6 +39,10 @@ pub enum Question {
     Settings(NotifyLevel, Option<UserId>),
     /// The restrictions after this user's.
     Restrictions(Option<UserId>),
+    /// The room that has the name, whenever it was created. From format 8 on, like the next one.
+    Room,
+    /// The offsets of the items with these ids.
+    Offsets(Vec<MessageId>),
 }
 
 /// An item of the export. The digest of an id changes when its item is redacted, in every format.
@@ -56,7 +60,7 @@ pub enum Probe {
 pub struct Answer {
     /// The original's life, if it exists.
     pub life: Option<LifeId>,
-    /// That life's history, with a page of grants.
+    /// That life's history, with a page of grants or as the answer to [`Question::Room`].
     pub described: Option<Life>,
     /// Whether it exists and has grants.
     pub is_granted: bool,
@@ -74,6 +78,9 @@ pub struct Answer {
     /// The ends of restrictions, by user.
     #[serde(default)]
     pub restrictions: Vec<(UserId, Timestamp)>,
+    /// One for each id of the question. `None`: the room has no such item, or has forgotten it.
+    #[serde(default)]
+    pub offsets: Vec<Option<Offset>>,
 }
 
 /// A room's description.
@@ -133,13 +140,15 @@ impl Query {
     /// # Errors
     /// The rows could not be read.
     pub fn answer(&self, rows: &impl Rows, room: &RoomName) -> Result<Answer, RowsError> {
-        let original = read::room(rows, room)?.filter(|room| room.created == self.created);
+        let is_original =
+            |room: &RoomInfo| room.created == self.created || matches!(self.question, Question::Room);
+        let original = read::room(rows, room)?.filter(is_original);
         let life = original.as_ref().map(|room| room.life);
         let is_granted = original.as_ref().is_some_and(|room| room.options.access == Access::Granted);
         let tombstone = |removed| Tombstone::read(rows, TombstoneId::new(room, self.created, removed));
         let mut answer = Answer { life, is_granted, ..Answer::default() };
         match (&self.question, &original) {
-            (Question::Log(_) | Question::Grants(_), None) => {}
+            (Question::Log(_) | Question::Grants(_) | Question::Room | Question::Offsets(_), None) => {}
             (Question::Description | Question::Settings(..) | Question::Restrictions(_), None) => {}
             (Question::Description, Some(original)) => {
                 answer.description = Some(Description {
@@ -153,6 +162,11 @@ impl Query {
             }
             (Question::Restrictions(after), Some(original)) => {
                 answer.restrictions = read::restrictions(rows, original, after.as_ref(), PAGE_MAX)?;
+            }
+            (Question::Room, Some(original)) => answer.described = Some(read::describe(rows, original)?),
+            (Question::Offsets(ids), Some(original)) => {
+                let offsets = ids.iter().map(|id| read::offset_of(rows, original.life, *id));
+                answer.offsets = offsets.collect::<Result<_, _>>()?;
             }
             (Question::Log(from), Some(original)) => answer.read_log(rows, original, *from)?,
             (Question::Grants(after), Some(original)) => {

@@ -64,10 +64,12 @@ pub(crate) async fn export(
 struct ImportQuery {
     #[serde(default)]
     replace: bool,
+    #[serde(default)]
+    append: bool,
     grants: Option<GrantSource>,
 }
 
-/// `POST /v1/rooms/{room}/import?replace=&grants=`. From another node, the body is one step or one query of an import that it runs.
+/// `POST /v1/rooms/{room}/import?replace=&append=&grants=`. From another node, the body is one step or one query of an import that it runs.
 pub(crate) async fn import(
     State(edge): State<Arc<Edge>>,
     request: RoomRequest,
@@ -88,11 +90,12 @@ pub(crate) async fn import(
     // In a task, so that a client cannot avoid the audit record by disconnecting.
     let importing = edge.rooms.spawn_for_client(async move {
         let imported = match allowed {
-            Ok((identity, ImportQuery { replace, grants })) => {
+            Ok((identity, ImportQuery { replace, append, grants })) => {
                 let import = Import {
                     rooms: rooms.clone(),
                     room,
                     replace,
+                    append,
                     grants,
                     is_undelete: false,
                     identity,
@@ -116,6 +119,12 @@ fn allow_import(edge: &Edge, request: &RoomRequest) -> Result<(Identity, ImportQ
     // An import names any authors and times.
     let identity = request.allow_admin(edge, Action::Create, "importing a room")?;
     let options: ImportQuery = query(&request.parts.uri)?;
+    if options.replace && options.append {
+        return Err(Error::bad_request("replace and append: expected at most one of them"));
+    }
+    if options.append {
+        request.allow_any(edge, &[Action::Manage])?;
+    }
     if options.replace {
         request.allow_any(edge, &[Action::Delete])?;
     }

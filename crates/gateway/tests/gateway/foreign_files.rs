@@ -41,10 +41,14 @@ pub(crate) fn file(records: &[Value]) -> String {
         next += 1;
     }
     let options = json!({ "presence": true, "proofs": false, "access": "granted" });
-    let header =
-        json!({ "version": 2, "room": "team", "created": CREATED, "first": 1, "next": next, "options": options });
+    let header = json!({ "version": 2, "room": "team", "created": CREATED, "first": 1, "next": next, "options": options });
     let end = json!({ "end": { "records": records.len() } });
-    [json!({ "export": header })].iter().chain(&records).chain([&end]).map(|line| format!("{line}\n")).collect()
+    [json!({ "export": header })]
+        .iter()
+        .chain(&records)
+        .chain([&end])
+        .map(|line| format!("{line}\n"))
+        .collect()
 }
 
 pub(crate) async fn import(node: &Served, query: &str, file: &str) -> Value {
@@ -58,11 +62,10 @@ pub(crate) async fn stored(node: &Served, kind: &str, field: &str) -> Vec<Value>
     lines.filter_map(|line| Some(line.get(kind)?[field].clone())).collect()
 }
 
-/// The messages that count in the user's badge.
-pub(crate) async fn badge(node: &Served, user: &str) -> Value {
-    // The sweep lists an imported room for its members.
-    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
-    rest(node, user).post("/v1/unread", json!({})).await.body["users"][user]["messages"].clone()
+/// The user's unread messages in `team` and its threads.
+pub(crate) async fn unread(node: &Served, user: &str) -> u64 {
+    let summary = rest(node, user).get("/v1/rooms/team/views/~cluster:summary?route=proxy").await.body;
+    summary["value"]["unread"].as_u64().unwrap() + summary["value"]["thread_unread"].as_u64().unwrap_or(0)
 }
 
 async fn delete(node: &Served) {
@@ -106,7 +109,7 @@ async fn read_position_covers_threads_unless_the_file_has_a_start() {
     let cursors = [cursor("bob", "read", 2), cursor("cy", "read", 2), cursor("cy", "~start", 1)];
     let records = [&[message(1, Value::Null), reply], &cursors[..], &[grant("bob"), grant("cy")]].concat();
     assert_eq!(import(&node, "", &file(&records)).await["messages"], 2);
-    assert_eq!([badge(&node, "bob").await, badge(&node, "cy").await], [0, 1]);
+    assert_eq!([unread(&node, "bob").await, unread(&node, "cy").await], [0, 1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,8 +117,8 @@ async fn import_reports_the_lines_that_it_has_left_out() {
     let (_cluster, node, other) = two_nodes().await;
     let messages = [message(1, Value::Null), message(2, Value::Null)];
     import(&node, "", &file(&[&[title("Rehearsal"), grant("ann")], &messages[..]].concat())).await;
-    let redaction = json!({ "messages": [{ "id": id(3), "kind": "redaction", "ref": id(1) }] });
-    let redacted = rest(&node, "ann").post("/v1/rooms/team/messages?route=proxy", redaction).await;
+    let redaction = json!({ "messages": [{ "id": id(3), "ref": id(1) }] });
+    let redacted = rest(&node, "ann").post("/v1/rooms/team/redact?route=proxy", redaction).await;
     assert!(redacted.status.is_success(), "{redacted:?}");
 
     let muted = json!({ "notify": { "user": "ann", "level": "none" } });

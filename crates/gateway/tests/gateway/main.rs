@@ -12,6 +12,7 @@ mod app_calls;
 mod app_edits;
 mod app_grants;
 mod app_streams;
+mod appends;
 mod apps;
 mod auth;
 mod bad_input;

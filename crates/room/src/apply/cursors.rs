@@ -165,11 +165,20 @@ impl OpenRoom {
         user: &UserId,
         now: Timestamp,
     ) -> Result<(), Stop> {
-        let id = CursorId::of_mark(user, ReadMark::Start);
-        let offset = Offset(self.row.next.get() - 1);
-        match self.cursor(run, &id)? {
-            Some(cursor) => self.put_cursor(run, &id, CursorRow { offset, time: now, ..cursor }),
-            None => self.add_cursor(run, &id, (offset, now), u32::MAX)?,
+        self.set_cursor(run, &CursorId::of_mark(user, ReadMark::Start), Offset(self.row.next.get() - 1), now)
+    }
+
+    /// Moves or adds a cursor, whatever its user's quota is.
+    pub(crate) fn set_cursor<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        id: &CursorId,
+        offset: Offset,
+        now: Timestamp,
+    ) -> Result<(), Stop> {
+        match self.cursor(run, id)? {
+            Some(cursor) => self.put_cursor(run, id, CursorRow { offset, time: now, ..cursor }),
+            None => self.add_cursor(run, id, (offset, now), u32::MAX)?,
         }
         Ok(())
     }

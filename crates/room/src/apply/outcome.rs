@@ -67,7 +67,7 @@ pub enum Outcome {
         /// The life of the imported room.
         life: LifeId,
     },
-    /// A record of an import is invalid, so the staged room is gone.
+    /// A record of an import is invalid. A staged room is gone, and a live one keeps the records before it.
     Discarded {
         /// The record's place in the step, from 0.
         index: usize,

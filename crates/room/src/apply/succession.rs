@@ -24,8 +24,7 @@ impl OpenRoom {
 
     /// Sets the lineage of a staged room.
     pub(crate) fn set_lineage<R: Rows>(&self, run: &mut Run<'_, R>, ancestors: Vec<Ancestor>) {
-        let row = LineageRow { original: self.life, ancestors, import_end: None, returned: None };
-        run.put(keys::lineage(self.life), row.encode());
+        run.put(keys::lineage(self.life), LineageRow::new(self.life, ancestors).encode());
     }
 
     /// Records where the items of a staged room end, from format 5 on.
@@ -36,6 +35,22 @@ impl OpenRoom {
             run.put(keys::lineage(self.life), LineageRow { import_end: Some(self.row.next), ..row }.encode());
         }
         Ok(())
+    }
+
+    /// Records that an import has [appended](crate::lineage::appended) the items from this offset on.
+    pub(crate) fn record_appended<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        from: Offset,
+    ) -> Result<(), RowsError> {
+        let mut row = self.lineage_or_empty(run)?;
+        row.add_appended(from..self.row.next);
+        run.put(keys::lineage(self.life), row.encode());
+        Ok(())
+    }
+
+    fn lineage_or_empty<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<LineageRow, RowsError> {
+        Ok(self.lineage(run)?.unwrap_or_else(|| LineageRow::new(untagged(self.life), Vec::new())))
     }
 
     /// See [`lineage::returned`](crate::lineage::returned).
@@ -50,10 +65,8 @@ impl OpenRoom {
         now: Timestamp,
     ) -> Result<(), RowsError> {
         let returned = self.returned(run)?.map_or(now, |former| now.max(Timestamp(former.millis() + 1)));
-        let (original, ancestors) =
-            self.lineage(run)?.map_or((untagged(self.life), Vec::new()), |row| (row.original, row.ancestors));
-        let row =
-            LineageRow { original, ancestors, import_end: Some(self.row.next), returned: Some(returned) };
+        let former = self.lineage_or_empty(run)?;
+        let row = LineageRow { import_end: Some(self.row.next), returned: Some(returned), ..former };
         run.put(keys::lineage(self.life), row.encode());
         Ok(())
     }

@@ -90,7 +90,7 @@ impl RestoreTag {
                 let (original, earlier) = LineageRow::read(rows, life)?
                     .map_or((untagged(former), Vec::new()), |row| (row.original, row.ancestors));
                 let ancestors = Ancestor { life: former, next }.before(&earlier);
-                let row = LineageRow { original, ancestors, import_end: None, returned: None };
+                let row = LineageRow::new(original, ancestors);
                 writes.push(Write::Put(keys::lineage(life).into(), row.encode()));
             }
             write(&writes)?;

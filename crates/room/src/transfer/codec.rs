@@ -8,6 +8,7 @@
 //!          8 │ as 3 │ count u32 │ id (16) … │ (life │ next u64 │ uncounted u64)? │ grants flag        catch up
 //!          9 │ as 8 │ revision u32                                                                    catch up, with settings
 //!         10 │ as 8 │ revision u32? │ successor flag │ keep_ms u64? │ count u32 │ (user │ actions u8) …  catch up, in format 8
+//!         11 │ life │ count u32 │ record …                                                            append
 //! record   1 │ hash (32)                                  leaf
 //!          2 │ offset u64 │ value                         message
 //!          3 │ value                                      hold
@@ -109,6 +110,11 @@ impl Step {
                     out.put_u32(revision);
                 }
             }
+            Self::Append { life, records } => {
+                out.put_u8(11);
+                out.put_life(*life);
+                out.put_list(records, put_record);
+            }
             Self::Abort(life) => {
                 out.put_u8(4);
                 out.put_life(*life);
@@ -160,6 +166,10 @@ impl Step {
                         _ => Vec::new(),
                     },
                 },
+            },
+            11 => Self::Append {
+                life: step.life()?,
+                records: step.list(RECORD_MIN, |step| read_record(step, bytes))?,
             },
             _ => return Err("unknown step of an import"),
         };

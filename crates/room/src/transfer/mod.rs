@@ -202,6 +202,14 @@ pub enum Step {
     },
     /// Discard the staged room.
     Abort(LifeId),
+    /// Add messages, grants, cursors and a description to a live room, which assigns the messages' offsets. The files of a message
+    /// precede it, and a grant without actions is a revocation. Needs format 8.
+    Append {
+        /// The room.
+        life: LifeId,
+        /// Those before an invalid one stay.
+        records: Vec<Record>,
+    },
 }
 
 /// What the exported room has removed since its records were staged.

@@ -29,7 +29,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::backups::{Bar, open, place};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
-use crate::room::transfer::{Grants, note_changes, upload};
+use crate::room::transfer::{Grants, Mode, note_changes, upload};
 
 /// A removal during the restore of a room can make it start over.
 const RESTORE_ATTEMPTS: u32 = 5;
@@ -249,7 +249,7 @@ async fn restore(
         let export = export.with_context(|| {
             format!("backup {id} has no room {room}: choose another one with --backup ID")
         })?;
-        match upload(&client, name, export.err_into(), replace, grants).await {
+        match upload(&client, name, export.err_into(), Mode::Create { replace }, grants).await {
             Err(error) if is_overtaken(&error) && attempt < RESTORE_ATTEMPTS => attempt += 1,
             ended => break ended.with_context(|| format!("cannot restore {room}"))?,
         }

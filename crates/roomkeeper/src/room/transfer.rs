@@ -43,7 +43,7 @@ pub(super) struct ExportArgs {
 /// Flags of `room import`.
 #[derive(Debug, Args)]
 pub(super) struct ImportArgs {
-    /// The name of the new room
+    /// The room to create, replace or append to
     room: RoomName,
     /// The output of `roomkeeper room export` [default: standard input]
     #[arg(value_parser = input::path())]
@@ -51,6 +51,9 @@ pub(super) struct ImportArgs {
     /// Delete an existing room of this name, once the import is complete
     #[arg(long)]
     replace: bool,
+    /// Add the messages that an existing room lacks, and apply the file's members, edits and deletions
+    #[arg(long, conflicts_with = "replace")]
+    append: bool,
     /// The grants that the room gets [default: saved for a copy under a new name or a file from another system, otherwise current]
     #[arg(long, value_name = "WHICH")]
     grants: Option<Grants>,
@@ -63,6 +66,15 @@ pub(crate) enum Grants {
     Current,
     /// Those in the backup or file, even if they were revoked since
     Saved,
+}
+
+/// What an import does with an existing room.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Mode {
+    /// It replaces the room, or fails.
+    Create { replace: bool },
+    /// It adds to the room.
+    Append,
 }
 
 fn named(file: Option<PathBuf>) -> Option<PathBuf> {
@@ -96,7 +108,7 @@ async fn save(export: impl Stream<Item = Result<Bytes, Error>>, path: Option<&Pa
 
 pub(super) async fn import(
     client: &Client,
-    ImportArgs { room, file, replace, grants }: ImportArgs,
+    ImportArgs { room, file, replace, append, grants }: ImportArgs,
     json: bool,
 ) -> Result<()> {
     let (source, name): (Box<dyn AsyncRead + Send + Unpin>, _) = match named(file) {
@@ -119,9 +131,9 @@ pub(super) async fn import(
     let pieces = pieces.inspect_ok(move |piece: &Bytes| {
         noticed.fetch_or(has_times_in_other_unit(piece), Ordering::Relaxed);
     });
-    let imported = upload(client, &room, pieces, replace, grants)
-        .await
-        .with_context(|| format!("cannot import {name}"))?;
+    let mode = if append { Mode::Append } else { Mode::Create { replace } };
+    let imported =
+        upload(client, &room, pieces, mode, grants).await.with_context(|| format!("cannot import {name}"))?;
     if has_other_unit.load(Ordering::Relaxed) {
         eprintln!(
             "warning: the input's times look like seconds or microseconds, but were read as milliseconds. Convert them, and import \
@@ -139,6 +151,12 @@ pub(super) async fn import(
         return print::json(&imported);
     }
     println!("Imported {} into {room}.", print::count(imported.messages, "message"));
+    if imported.known > 0 {
+        println!("Skipped {} that it had already.", print::count(imported.known, "message"));
+    }
+    if imported.changed_grants > 0 {
+        println!("Changed {}.", print::count(imported.changed_grants, "grant"));
+    }
     Ok(())
 }
 
@@ -196,7 +214,7 @@ pub(crate) async fn upload(
     client: &Client,
     room: &RoomName,
     export: impl Stream<Item = Result<Bytes>> + Send + 'static,
-    replace: bool,
+    mode: Mode,
     grants: Option<Grants>,
 ) -> Result<Imported> {
     let grants = grants.map(|grants| match grants {
@@ -209,7 +227,10 @@ pub(crate) async fn upload(
         drop(failed.try_send(error));
         io::Error::other("the input failed")
     });
-    let imported = client.import_room(room, export, replace, grants).await;
+    let imported = match mode {
+        Mode::Create { replace } => client.import_room(room, export, replace, grants).await,
+        Mode::Append => client.append_to_room(room, export, grants).await,
+    };
     if imported.as_ref().is_ok_and(|imported| !imported.kept_removals) {
         eprintln!(
             "A node runs an earlier release, so this undoes later revocations, redactions and erasures in the room: repeat them."

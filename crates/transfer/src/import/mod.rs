@@ -1,8 +1,10 @@
 //! Imports a room. The node that receives the export parses it, and makes one call for each step. So the input is read once,
 //! and the import follows a room that moves.
 
+mod append;
 mod files;
 mod left_out;
+mod members;
 mod read_marks;
 mod removals;
 mod step;
@@ -15,6 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use roomkeeper_auth::Identity;
+use roomkeeper_export::removals::{Answer, Query, Question};
 use roomkeeper_export::{Part, Reader};
 use roomkeeper_host::errors::LOG_TARGET;
 use roomkeeper_host::{Deadline, errors};
@@ -24,10 +27,11 @@ use roomkeeper_protocol::{self as protocol, Cause, Error, ErrorCode};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::RoomOptions;
 use roomkeeper_room::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
-use roomkeeper_types::{Access, LifeId, RoomName};
+use roomkeeper_types::{Access, Life, LifeId, RoomName, Timestamp};
 use serde::Serialize;
 use tokio::time::Instant;
 
+use append::Append;
 use files::FileCopier;
 use left_out::LeftOut;
 use read_marks::ReadMarks;
@@ -43,6 +47,9 @@ const STEP_RECORDS: usize = 1_000;
 /// The longest time without a step while input arrives, as during a large file of a redacted message.
 const KEEP_ALIVE: Duration = Duration::from_millis(IMPORT_IDLE_MS / 5);
 
+const APPEND_NEEDS_FORMAT_8: &str =
+    "appending needs format 8: an operator has to run `roomkeeper upgrade finish`";
+
 /// An import that the caller has authorised.
 pub struct Import {
     /// The node.
@@ -51,6 +58,8 @@ pub struct Import {
     pub room: RoomName,
     /// Whether it replaces a room of that name.
     pub replace: bool,
+    /// Whether it adds to a room of that name, if there is one.
+    pub append: bool,
     /// `None`: the saved grants for a copy under a new name or a file from another system, and otherwise the current ones.
     pub grants: Option<GrantSource>,
     /// Whether the room returns from the trash. Then it keeps its retention, because no other copy has what a new one would trim.
@@ -67,6 +76,10 @@ pub struct Imported {
     pub(crate) room: RoomName,
     pub(crate) life: LifeId,
     pub(crate) messages: u64,
+    /// The messages that a live room had already.
+    known: u64,
+    /// How often a live room's grants were changed.
+    changed_grants: u64,
     /// The options that the cluster has given it in place of the export's.
     changed_options: protocol::RoomOptions,
     left_out: LeftOut,
@@ -93,13 +106,27 @@ impl Batch {
     }
 }
 
-/// A staged room.
-struct Staged {
+/// The room that gets the records.
+struct Target {
     life: LifeId,
-    /// How many records it has.
+    /// Otherwise it is staged.
+    is_live: bool,
+    /// How many records it has got.
     records: u64,
     /// When it got the last of them.
     touched: Instant,
+    /// Whether a step was sent, whatever its outcome.
+    has_steps: bool,
+}
+
+impl Target {
+    fn staged(life: LifeId) -> Self {
+        Self { life, is_live: false, records: 0, touched: Instant::now(), has_steps: false }
+    }
+
+    fn live(life: LifeId) -> Self {
+        Self { is_live: true, ..Self::staged(life) }
+    }
 }
 
 impl Import {
@@ -117,6 +144,9 @@ impl Import {
         let Part::Header(header) = next_part(&mut reader, input).await? else {
             return Err(Error::new(ErrorCode::Internal, "the export has no header"));
         };
+        if let Some(room) = self.live_room().await? {
+            return Append::new(self, room, &reader, header)?.run(&mut reader, input).await;
+        }
         let exported = header.options;
         let header = self.adapt(header).await?;
         let changed_options = changes(exported, header.options);
@@ -131,6 +161,17 @@ impl Import {
             tracing::debug!(target: LOG_TARGET, room = %self.room, %error, "a failed import is discarded already, or will be swept");
         }
         imported
+    }
+
+    /// The room to append to. `None`: the import creates or replaces one.
+    async fn live_room(&self) -> Result<Option<Life>, Error> {
+        if !self.append {
+            return Ok(None);
+        }
+        if !self.rooms.host().is_upgrade_finished() {
+            return Err(Error::bad_request(APPEND_NEEDS_FORMAT_8));
+        }
+        Ok(self.ask(&self.room, &Query { created: Timestamp(0), question: Question::Room }).await?.described)
     }
 
     /// Checks that this cluster can serve the room, and gives it the options of a new room that asks for those of the export.
@@ -160,7 +201,7 @@ impl Import {
         reader: &mut Reader,
         input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
     ) -> Result<Imported, Error> {
-        let staged = &mut Staged { life, records: 0, touched: Instant::now() };
+        let staged = &mut Target::staged(life);
         let files = &mut FileCopier::new(&self.rooms, life.shard);
         let mut batch = Batch::default();
         let mut read_marks = ReadMarks::default();
@@ -219,6 +260,8 @@ impl Import {
             room: self.room.clone(),
             life,
             messages,
+            known: 0,
+            changed_grants: 0,
             changed_options,
             left_out,
             kept_removals: true,
@@ -226,10 +269,10 @@ impl Import {
         })
     }
 
-    /// Stages a batch of the export's records: in one step, and one more for each object that it completes.
+    /// Stores a batch of the export's records: in one step, and one more for each object that it completes.
     async fn copy(
         &self,
-        staged: &mut Staged,
+        target: &mut Target,
         files: &mut FileCopier<'_>,
         records: Vec<Numbered>,
     ) -> Result<(), Error> {
@@ -238,36 +281,41 @@ impl Import {
             ready.extend(files.convert((line, record))?);
             ready.extend(std::iter::from_fn(|| files.take_embedded()).map(|piece| (line, piece)));
             while files.has_object() {
-                self.add(staged, std::mem::take(&mut ready)).await?;
+                self.add(target, std::mem::take(&mut ready)).await?;
                 ready.push((line, files.store_object().await?));
             }
         }
-        self.add(staged, ready).await
+        self.add(target, ready).await
     }
 
-    /// Stages records in as many steps as they need.
+    /// Stores records in as many steps as they need.
     async fn add_all(
         &self,
-        staged: &mut Staged,
+        target: &mut Target,
         records: impl Iterator<Item = Numbered>,
     ) -> Result<(), Error> {
         let mut batch = Batch::default();
         for record in records {
             if let Some(full) = batch.push(record) {
-                self.add(staged, full).await?;
+                self.add(target, full).await?;
             }
         }
-        self.add(staged, batch.records).await
+        self.add(target, batch.records).await
     }
 
-    /// Stages records in one step.
-    async fn add(&self, staged: &mut Staged, records: Vec<Numbered>) -> Result<(), Error> {
+    /// Stores records in one step.
+    async fn add(&self, target: &mut Target, records: Vec<Numbered>) -> Result<(), Error> {
         let (lines, records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
         if !records.is_empty() {
-            self.step(Step::Add { life: staged.life, before: staged.records, records }, &lines).await?;
-            staged.touched = Instant::now();
+            let step = match target.is_live {
+                true => Step::Append { life: target.life, records },
+                false => Step::Add { life: target.life, before: target.records, records },
+            };
+            target.has_steps = true;
+            self.step(step, &lines).await?;
+            target.touched = Instant::now();
         }
-        staged.records += lines.len() as u64;
+        target.records += lines.len() as u64;
         Ok(())
     }
 
@@ -303,9 +351,42 @@ impl Import {
         }
     }
 
+    /// Asks the room that gets the records, which must not have been deleted or replaced since it was found.
+    async fn ask_life(&self, room: &Life, question: Question) -> Result<Answer, Error> {
+        let answer = self.ask(&self.room, &Query { created: room.created, question }).await?;
+        if answer.life != Some(room.life) {
+            return Err(Error::new(
+                ErrorCode::Conflict,
+                "the room was deleted or replaced during the import",
+            ));
+        }
+        Ok(answer)
+    }
+
+    async fn ask(&self, name: &RoomName, query: &Query) -> Result<Answer, Error> {
+        let Self { rooms, identity, .. } = self;
+        let deadline = Deadline::of_command(&rooms.config(), Instant::now());
+        let call = Call { is_repeatable: true, ..Call::new(name, deadline) };
+        let local = |room: LocalRoom, _| async move { answer_import(&room, query.clone()).await.map(Ok) };
+        let remote = |owner, _| async move {
+            match serde_json::to_vec(query) {
+                Ok(body) => {
+                    rooms.peers().import_step(&owner, (name, identity), body.into(), deadline.reply).await
+                }
+                Err(error) => Ok(Err(Error::new(ErrorCode::Internal, error.to_string()))),
+            }
+        };
+        rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error).flatten()
+    }
+
     fn record(&self, status: u16, messages: u64) {
         let act = Act::on_room("POST", &self.room, &self.identity, self.from);
-        let request = format!("{}/import{}", act.request, if self.replace { "?replace=true" } else { "" });
+        let query = match (self.replace, self.append) {
+            (true, _) => "?replace=true",
+            (_, true) => "?append=true",
+            _ => "",
+        };
+        let request = format!("{}/import{query}", act.request);
         self.rooms
             .audit()
             .record(Act { request, status, note: Some(format!("messages: {messages}")), ..act }, true);

@@ -9,10 +9,8 @@ use roomkeeper_export::Reader;
 use roomkeeper_export::removals::{
     Answer, Description, Erased, Filter, FilterError, Grant, PAGE_MAX, Query, Question,
 };
-use roomkeeper_host::Deadline;
-use roomkeeper_owner::{Call, LocalRoom, Rooms};
+use roomkeeper_owner::Rooms;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_relay::Failure;
 use roomkeeper_room::tombstones::narrow_grant;
 use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, FORMER_GRANTS_MAX, Header, Position, Record};
 use roomkeeper_room::{GRANTS_MAX, RESTRICTIONS_MAX, SETTINGS_MAX};
@@ -21,10 +19,9 @@ use roomkeeper_types::{
     Timestamp, UserId,
 };
 use serde::Deserialize;
-use tokio::time::Instant;
 
+use crate::import::Import;
 use crate::import::left_out::{LeftOut, kind_of};
-use crate::import::{Import, answer_import};
 
 /// The grants that an imported room gets, and with them its description, notification settings and restrictions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -409,20 +406,7 @@ impl<'a> Removals<'a> {
     }
 
     async fn ask(&self, name: &RoomName, question: Question) -> Result<Answer, Error> {
-        let Import { rooms, identity, .. } = self.import;
-        let query = &Query { created: self.created, question };
-        let deadline = Deadline::of_command(&rooms.config(), Instant::now());
-        let call = Call { is_repeatable: true, ..Call::new(name, deadline) };
-        let local = |room: LocalRoom, _| async move { answer_import(&room, query.clone()).await.map(Ok) };
-        let remote = |owner, _| async move {
-            match serde_json::to_vec(query) {
-                Ok(body) => {
-                    rooms.peers().import_step(&owner, (name, identity), body.into(), deadline.reply).await
-                }
-                Err(error) => Ok(Err(Error::new(ErrorCode::Internal, error.to_string()))),
-            }
-        };
-        rooms.call(call, local, remote).await.map_err(|error| Failure::from(error).error).flatten()
+        self.import.ask(name, &Query { created: self.created, question }).await
     }
 }
 
@@ -444,7 +428,7 @@ pub(crate) fn erasures(rooms: &Rooms) -> Result<Vec<Erased>, Error> {
     rooms.host().erasures().iter().map(|record| Erased::decode(record).map_err(unreadable)).collect()
 }
 
-fn refusal(error: FilterError) -> Error {
+pub(crate) fn refusal(error: FilterError) -> Error {
     let code = match error {
         FilterError::Erased(_) => ErrorCode::Gone,
         FilterError::TooManyRemovals => ErrorCode::TooLarge,

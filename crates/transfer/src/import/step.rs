@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub enum StepOutcome {
     /// The step is done, in the room of this life.
     Staged(LifeId),
-    /// A record is invalid, and the staged room is gone.
+    /// A record is invalid. A staged room is gone, and a live one keeps the records before it.
     Discarded {
         /// The record's place in the step, from 0.
         index: usize,
@@ -57,19 +57,30 @@ pub async fn import_step(room: &LocalRoom, step: Bytes) -> Result<StepOutcome, E
 /// Refuses embedded files that do not fit into the shard or onto the disk. Applying an import checks no limit.
 async fn admit_imported_files(room: &LocalRoom, step: &Bytes) -> Result<(), Error> {
     // Applying refuses a step that cannot be decoded.
-    let Ok(Step::Add { life, before, records }) = Step::decode(step) else { return Ok(()) };
+    let (staged, records) = match Step::decode(step) {
+        Ok(Step::Add { life, before, records }) => (Some((life, before)), records),
+        Ok(Step::Append { records, .. }) => (None, records),
+        Ok(_) | Err(_) => return Ok(()),
+    };
     let bytes = new_embedded_bytes(&records);
     if bytes == 0 && !records.iter().any(is_embedded_piece) {
         return Ok(());
     }
     let view = room.current_view().await?;
     // A repeated step stores nothing, and its files are counted already.
-    if room.read(&view, move |view| count_staged(view, life)).await? > before {
+    if let Some((life, before)) = staged
+        && room.read(&view, move |view| count_staged(view, life)).await? > before
+    {
         return Ok(());
     }
     room.check_disk()?;
     let name = room.name.clone();
-    let used = room.read(&view, move |view| embedded_bytes_besides(view, &name)).await?;
+    let used = room
+        .read(&view, move |view| match staged {
+            Some(_) => embedded_bytes_besides(view, &name),
+            None => read::embedded_bytes(view),
+        })
+        .await?;
     let max = room.rooms.config().files.shard_max_bytes;
     if bytes > 0 && used.saturating_add(bytes) > max {
         return Err(room.refused(&Refusal::Upload(UploadError::ShardFull { max })));

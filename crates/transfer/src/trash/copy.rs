@@ -65,6 +65,7 @@ async fn copy(
         rooms: rooms.clone(),
         room: name,
         replace: false,
+        append: false,
         // Also under another name, so that no revocation is undone.
         grants: Some(GrantSource::Current),
         is_undelete: true,

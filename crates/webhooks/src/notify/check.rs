@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use roomkeeper_auth::Revocations;
-use roomkeeper_room::lineage::copied_end;
+use roomkeeper_room::lineage::{appended, copied_end};
 use roomkeeper_room::read::{self, Audience, Tail};
 use roomkeeper_room::{CursorId, Rows, RowsError};
 use roomkeeper_types::{LifeId, MessageId, Offset, ReadMark, RoomName, ShardId, Timestamp, UserId};
@@ -74,6 +74,7 @@ impl Check {
         tail.advance(rows, &room)?;
 
         let copied_end = copied_end(rows, life)?;
+        let appended = appended(rows, life)?;
         let delay_ms = webhook.notify.unwrap_or_default().delay_ms;
         let first_young = first_since(rows, &room, Timestamp((now.millis() + 1).saturating_sub(delay_ms)))?;
         let audience = Audience::of(&room);
@@ -104,6 +105,7 @@ impl Check {
             let may_replace = |other: Offset| {
                 tail.completion(other).is_some_and(|at| (copied_end..covered.max(first_young)).contains(&at))
                     && webhook.next_skip(life, other) != Some(other)
+                    && !appended.iter().any(|range| range.contains(&other))
             };
             if let Some(listener) = Listener::read(rows, &room, &user, query)?
                 && let Some(other) = listener.choose(&tail, &room, &news, may_replace)

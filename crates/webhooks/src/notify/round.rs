@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use roomkeeper_room::read::{self, News, Reason, RoomInfo, Tail, UnreadMessage};
-use roomkeeper_room::{Item, Rows, RowsError};
+use roomkeeper_room::{Item, Rows, RowsError, lineage};
 use roomkeeper_types::{Offset, StreamStep, Timestamp, UserId};
 
 use super::audience::{Listener, Pace, Reach};
@@ -52,7 +52,8 @@ impl Round {
         let next = items.last().map_or(whole.next, |item| item.offset.next());
         let room = RoomInfo { next, ..whole.clone() };
         let mut messages = BTreeMap::new();
-        for item in &items {
+        let appended = lineage::appended(rows, room.life)?;
+        for item in items.iter().filter(|item| !appended.iter().any(|range| range.contains(&item.offset))) {
             let is_kept = |offset: &Offset| query.webhook.next_skip(room.life, *offset) != Some(*offset);
             let message = completed_by(rows, &room, item)?.filter(is_kept);
             messages.extend(message.map(|message| (item.offset, message)));

@@ -236,6 +236,38 @@ async fn import_of_a_generated_file_wakes_nobody_and_a_deleted_room_misses_nothi
 }
 
 #[tokio::test(start_paused = true)]
+async fn appended_history_wakes_nobody_and_hides_no_pending_message() {
+    let chat = Chat::of(&["bob"]).await;
+    let _running = chat.node.run(&chat.webhook);
+    let pending = chat.say("ann", "live");
+    let append = || {
+        let history = Record::Message(Item {
+            offset: Offset::FIRST,
+            epoch: Epoch(1),
+            id: MessageId::generate(),
+            from: "ann".parse().unwrap(),
+            time: chat.node.now(),
+            sent: None,
+            payload: roomkeeper_room::Payload::with(&mention(&["bob"]), text("history")),
+            via: Via::Client,
+        });
+        let life = roomkeeper_room::read::room(&chat.node.snapshot(), &chat.room).unwrap().unwrap().life;
+        let step = Step::Append { life, records: vec![history] }.encode();
+        let outcome =
+            chat.node.apply(Command::Import(Import { room: chat.room.clone(), placed: false, step }));
+        assert_eq!(outcome, Outcome::Staged { life });
+    };
+    append();
+    pass(30).await;
+    append();
+    pass(30).await;
+    assert_eq!(named(&chat.node, UNREAD), [about("bob", pending)]);
+    chat.mark_read("bob", None, pending);
+    pass(30).await;
+    assert_eq!(named(&chat.node, UNREAD).len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn delay_of_a_day_keeps_few_rooms_in_memory_and_holds_up_no_other_room_or_webhook() {
     let half_a_day = Duration::from_secs(12 * 60 * 60);
     let mut node = Fixture::new();

@@ -83,17 +83,28 @@ impl<R: Rows> Applier<'_, R> {
         check_life(*life, room.life)?;
         room.check_manager(run, from, *authority, now)?;
         check_description(meta.as_ref(), *receipts == Some(true), room.row.options.access)?;
-        let changed = room.put_description(run, meta.as_ref(), *receipts)?;
-        if changed.is_some() {
-            room.revise_settings(run);
-            room.record_settings(run, now);
-        }
-        effects.extend(changed);
+        effects.extend(room.change_description(run, meta.as_ref(), *receipts, now)?);
         Ok(Outcome::Described)
     }
 }
 
 impl OpenRoom {
+    /// As [`OpenRoom::put_description`], for a room that imports and restores may already know.
+    pub(crate) fn change_description<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        meta: Option<&Bytes>,
+        receipts: Option<bool>,
+        now: Timestamp,
+    ) -> Result<Option<Effect>, RowsError> {
+        let changed = self.put_description(run, meta, receipts)?;
+        if changed.is_some() {
+            self.revise_settings(run);
+            self.record_settings(run, now);
+        }
+        Ok(changed)
+    }
+
     /// Replaces the parts that are present, which must be [checked](check_description). Returns an effect if that changed anything.
     pub(crate) fn put_description<R: Rows>(
         &mut self,

@@ -7,6 +7,7 @@
 //! - its uploader's list of unattached uploads in the shard, which has its whole size;
 //! - the embedded bytes of the room and of the shard, or the room's `object_bytes` if it has a folder.
 
+mod appended;
 mod attach;
 mod pieces;
 mod remove;

@@ -1,10 +1,9 @@
 //! Begins, continues and drops uploads.
 
-use roomkeeper_types::{THUMBNAIL_BYTES_MAX, Timestamp, UserId, Via};
+use roomkeeper_types::{FileId, THUMBNAIL_BYTES_MAX, Timestamp, UserId, Via};
 
 use super::attach::check_retention;
 use super::pieces::check_new_file;
-use crate::Rows;
 use crate::apply::access::rights::Act;
 use crate::apply::removal::retention::after;
 use crate::apply::run::open::OpenRoom;
@@ -12,9 +11,12 @@ use crate::apply::run::overlay::{Run, Slot, Stamp};
 use crate::apply::{Applier, Outcome, Refusal, Stop, check_life, created_with};
 use crate::entry::authority::Authority;
 use crate::entry::command::Rules;
-use crate::entry::command::file::{NewUpload, Piece, UPLOAD_IDLE_MS, Upload, UploadError, UploadStep};
+use crate::entry::command::file::{
+    FileKey, NewUpload, Piece, UPLOAD_IDLE_MS, Upload, UploadError, UploadStep,
+};
 use crate::entry::quotas::QuotaError;
 use crate::row::{FileRow, FileState, ListedUpload, RoomApp};
+use crate::{Rows, RowsError};
 
 impl<R: Rows> Applier<'_, R> {
     pub(crate) fn upload(&mut self, stamp: Stamp, upload: &Upload) -> Result<Outcome, Stop> {
@@ -46,7 +48,7 @@ impl<R: Rows> Applier<'_, R> {
                 room.begin_upload(run, upload, new, stamp.time)
             }
             (UploadStep::Append(piece), Some(file)) => {
-                room.continue_upload(run, upload, file, piece, stamp.time)
+                room.continue_upload(run, upload.id, file, piece, stamp.time)
             }
             (UploadStep::Append(_), None) => Err(UploadError::Unknown(upload.id).into()),
             (UploadStep::Drop, Some(FileRow { state: FileState::Attached(_), .. })) => {
@@ -119,32 +121,44 @@ impl OpenRoom {
         new: &NewUpload,
         now: Timestamp,
     ) -> Result<Outcome, Stop> {
-        let due = after(now, UPLOAD_IDLE_MS);
-        let file = FileRow {
-            uploader: upload.from.clone(),
-            number: self.next_file_number(),
-            size: new.size,
-            received: 0,
-            pieces: 0,
-            key: new.key,
-            folder: new.folder.clone(),
-            state: FileState::Unattached { touched: now, due },
-            is_reserved: run.rules < Rules::Format6,
-        };
-        self.add_file(run, upload.id, &file)?;
-        run.put_due(self.upload_due(upload.id, &file, due));
-        let mut uploads = run.uploads(&upload.from)?;
-        let embedded_bytes = if file.folder.is_none() { file.size } else { 0 };
-        uploads.push(ListedUpload { life: self.life, id: upload.id, embedded_bytes });
-        run.put_uploads(&upload.from, &uploads);
+        let file =
+            self.add_upload(run, (upload.id, &upload.from), (new.size, new.key, new.folder.clone()), now)?;
         Ok(Outcome::Uploaded { life: self.life, file: Box::new(file), duplicate: false })
     }
 
-    /// The upload's due stays where it is, and moves when it is swept.
-    fn continue_upload<R: Rows>(
+    pub(super) fn add_upload<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
-        upload: &Upload,
+        (id, uploader): (FileId, &UserId),
+        (size, key, folder): (u64, FileKey, Option<String>),
+        now: Timestamp,
+    ) -> Result<FileRow, RowsError> {
+        let due = after(now, UPLOAD_IDLE_MS);
+        let file = FileRow {
+            uploader: uploader.clone(),
+            number: self.next_file_number(),
+            size,
+            received: 0,
+            pieces: 0,
+            key,
+            folder,
+            state: FileState::Unattached { touched: now, due },
+            is_reserved: run.rules < Rules::Format6,
+        };
+        self.add_file(run, id, &file)?;
+        run.put_due(self.upload_due(id, &file, due));
+        let mut uploads = run.uploads(uploader)?;
+        let embedded_bytes = if file.folder.is_none() { file.size } else { 0 };
+        uploads.push(ListedUpload { life: self.life, id, embedded_bytes });
+        run.put_uploads(uploader, &uploads);
+        Ok(file)
+    }
+
+    /// The upload's due stays where it is, and moves when it is swept.
+    pub(super) fn continue_upload<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        id: FileId,
         mut file: FileRow,
         piece: &Piece,
         now: Timestamp,
@@ -159,7 +173,7 @@ impl OpenRoom {
             if let FileState::Unattached { touched, .. } = &mut file.state {
                 *touched = now;
             }
-            self.put_file(run, upload.id, &file);
+            self.put_file(run, id, &file);
         }
         Ok(Outcome::Uploaded { life: self.life, file: Box::new(file), duplicate })
     }

@@ -30,7 +30,7 @@ fn require(holds: bool, reason: Reason) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(Refusal::Malformed(reason)) }
 }
 
-fn check_times(times: impl IntoIterator<Item = Timestamp>) -> Result<(), Refusal> {
+pub(super) fn check_times(times: impl IntoIterator<Item = Timestamp>) -> Result<(), Refusal> {
     require(times.into_iter().all(|time| time.millis() <= NUMBER_MAX), "a time is not below 2^53")
 }
 

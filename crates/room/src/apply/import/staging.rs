@@ -139,6 +139,9 @@ impl<'r, R: Rows> Applier<'r, R> {
                     reason: "it lacks a removal of the replaced room".to_owned(),
                 })
             }
+            Step::Append { life, records } => {
+                self.append_history(stamp, (&import.room, life), records, effects)
+            }
             Step::Abort(life) => {
                 self.staged(&import.room, life)?;
                 self.discard(life)?;

@@ -223,6 +223,16 @@ impl OpenRoom {
         self.put_tombstone(run, id, Actions::NONE, GrantStart::Beginning, now);
     }
 
+    /// Whether a tombstone says that this life or an earlier one has redacted the message.
+    pub(crate) fn was_redacted<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        id: MessageId,
+    ) -> Result<bool, RowsError> {
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Content(id));
+        Ok(run.get(&keys::tombstone(id))?.is_some())
+    }
+
     /// Records that a command has changed the room's [settings](RoomSettings).
     pub(crate) fn record_settings<R: Rows>(&self, run: &mut Run<'_, R>, now: Timestamp) {
         self.record_of_room(run, Removed::Settings, Actions::NONE, now);
