@@ -7,6 +7,7 @@ info:
     Any node takes any request. A node that does not own the room answers `307` with the owner's URL, or relays the request if
     it has `?route=proxy`, an `Origin` or an `Authorization` header. A cluster with keys needs a token for everything but health.
     An unknown query parameter is answered 400. docs/protocol.md explains each command.
+    Later releases add fields to replies and events, so let your client skip unknown ones.
   license: {name: Apache-2.0, identifier: Apache-2.0}
 servers:
   - url: http://127.0.0.1:7700
@@ -23,6 +24,9 @@ tags:
   - {name: proofs}
   - {name: sessions}
   - {name: cluster}
+  - {name: streams, description: Live messages without a WebSocket. See events.md.}
+  - {name: admin, description: The routes of the admin port. `x-role` is the least role that each one needs.}
+  - {name: webhooks, description: The requests that nodes send to your backend.}
 paths:
   /v1/rooms:
     get:
@@ -32,8 +36,8 @@ paths:
       parameters:
         - {name: prefix, in: query, description: Only names with this beginning., schema: {type: string, maxLength: 128}}
         - {name: after, in: query, description: Only names after this one., schema: {type: string, maxLength: 128}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
-        - {name: page, in: query, description: Adds this many of each room's first messages., schema: {type: integer, minimum: 0, maximum: 100}}
+        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, maximum: 1000, default: 100}}
+        - {name: page, in: query, description: Adds this many of each room's first messages., schema: {type: integer, format: int64, minimum: 0, maximum: 100}}
         - {name: partial, in: query, description: "Leaves out shards without an owner, and then answers `incomplete`.", schema: {type: boolean, default: false}}
         - {name: granted, in: query, description: Only rooms where the user has a grant., schema: {type: boolean, default: false}}
         - {name: consumer, in: query, description: Adds each room's `unread` for this consumer., schema: {$ref: "#/components/schemas/Consumer"}}
@@ -96,29 +100,13 @@ paths:
         required: true
         content:
           application/json:
-            schema:
-              type: object
-              required: [options]
-              properties:
-                options:
-                  type: object
-                  description: A number sets a limit, and `null` removes it.
-                  additionalProperties: false
-                  properties:
-                    retain_ms: {type: [integer, "null"], minimum: 1, maximum: 9007199254740991}
-                    retain_messages: {type: [integer, "null"], minimum: 1, maximum: 9007199254740991}
-                    retain_bytes: {type: [integer, "null"], minimum: 1, maximum: 9007199254740991}
-                    max_members: {type: [integer, "null"], minimum: 1, maximum: 4294967295}
+            schema: {$ref: "#/components/schemas/OptionsChange"}
       responses:
         "200":
           description: All options of the room.
           content:
             application/json:
-              schema:
-                type: object
-                required: [options]
-                properties:
-                  options: {$ref: "#/components/schemas/Options"}
+              schema: {$ref: "#/components/schemas/ChangedOptions"}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
     delete:
@@ -138,9 +126,9 @@ paths:
       tags: [rooms]
       summary: Counts what these limits would delete, and changes nothing. Requires `manage` and `delete`.
       parameters:
-        - {name: retain_ms, in: query, schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
-        - {name: retain_messages, in: query, schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
-        - {name: retain_bytes, in: query, schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
+        - {name: retain_ms, in: query, schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}}
+        - {name: retain_messages, in: query, schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}}
+        - {name: retain_bytes, in: query, schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}}
       responses:
         "200":
           description: The count at this moment.
@@ -150,8 +138,8 @@ paths:
                 type: object
                 required: [messages, items, partial]
                 properties:
-                  messages: {type: integer, description: The messages that people see.}
-                  items: {type: integer, description: "All items, including edits, reactions and grants."}
+                  messages: {type: integer, format: int64, description: The messages that people see.}
+                  items: {type: integer, format: int64, description: "All items, including edits, reactions and grants."}
                   partial: {type: boolean, description: "Counting stopped early, so more may go."}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
@@ -166,7 +154,7 @@ paths:
       parameters:
         - {name: table, in: query, schema: {type: string}}
         - {name: after, in: query, description: "`next` of the previous page.", schema: {type: string}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, maximum: 1000, default: 100}}
       responses:
         "200":
           description: Rows sorted by table and key. The last page is empty, and has no `next`.
@@ -189,7 +177,7 @@ paths:
                     items:
                       type: object
                       required: [key, at, event]
-                      properties: {key: {type: string}, at: {type: integer, description: Unix time in milliseconds.}, event: {}}
+                      properties: {key: {type: string}, at: {type: integer, format: int64, description: Unix time in milliseconds.}, event: {}}
                   more_timers: {type: boolean}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
@@ -204,7 +192,7 @@ paths:
       responses:
         "200":
           description: JSON Lines, as export.md describes them. The last line is `end`.
-          content: {application/x-ndjson: {schema: {}}}
+          content: {application/x-ndjson: {schema: {type: string, format: binary}}}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/import:
@@ -237,13 +225,13 @@ paths:
                 properties:
                   room: {$ref: "#/components/schemas/RoomName"}
                   life: {type: string}
-                  messages: {type: integer, minimum: 0}
-                  known: {type: integer, minimum: 0, description: "The messages that an append has skipped, because the room had them."}
-                  changed_grants: {type: integer, minimum: 0, description: How many changes of grants an append has made.}
-                  changed_options: {type: object, description: The `access` and the limits of retention that the cluster's settings have given the room in place of the file's.}
-                  left_out: {type: object, description: "How many lines were not stored as they are, by their kind. `expired` counts the messages that are too old for the room's retention.", additionalProperties: {type: integer, minimum: 1}}
+                  messages: {type: integer, format: int64, minimum: 0}
+                  changed_options: {description: The `access` and the limits of retention that the cluster's settings have given the room in place of the file's., $ref: "#/components/schemas/Options"}
+                  known: {type: integer, format: int64, minimum: 0, description: "The messages that an append has skipped, because the room had them."}
+                  changed_grants: {type: integer, format: int64, minimum: 0, description: How many changes of grants an append has made.}
+                  left_out: {type: object, description: "How many lines were not stored as they are, by their kind. `expired` counts the messages that are too old for the room's retention.", additionalProperties: {type: integer, format: int64, minimum: 1}}
                   kept_removals: {type: boolean, description: Whether the removals since the export were applied. False only while a node runs an earlier release.}
-                  unsorted_line: {type: integer, minimum: 1, description: The first line whose message is older than the one before it. Absent if the times are in order.}
+                  unsorted_line: {type: integer, format: int64, minimum: 1, description: The first line whose message is older than the one before it. Absent if the times are in order.}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/messages:
     parameters:
@@ -254,15 +242,10 @@ paths:
       tags: [messages]
       summary: Reads stored messages.
       parameters:
-        - name: from
-          in: query
-          schema:
-            oneOf:
-              - {type: integer, minimum: 1, maximum: 9007199254740991}
-              - {type: string, enum: [beginning, latest]}
-        - {name: to, in: query, description: The last offset; needs `from`., schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
-        - {name: last, in: query, description: "The newest messages, this many. Not together with `from` or `to`.", schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: from, in: query, description: "An offset, `beginning` or `latest`.", schema: {type: string, pattern: "^([1-9][0-9]{0,14}|beginning|latest)$"}}
+        - {name: to, in: query, description: The last offset; needs `from`., schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}}
+        - {name: last, in: query, description: "The newest messages, this many. Not together with `from` or `to`.", schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}}
+        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, maximum: 1000, default: 100}}
         - {name: current, in: query, description: "Reads a page of messages in their latest state: see reading.md. `latest`, `direction` and `only` need it.", schema: {type: boolean, default: false}}
         - {name: id, in: query, description: Starts a page at this message., schema: {$ref: "#/components/schemas/Uuid"}}
         - {name: time, in: query, description: Starts a page at this time., schema: {$ref: "#/components/schemas/Time"}}
@@ -445,7 +428,7 @@ paths:
       summary: Lists a room's grants by user.
       parameters:
         - {name: after, in: query, description: The `next` of the previous page., schema: {$ref: "#/components/schemas/User"}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, maximum: 1000, default: 100}}
       responses:
         "200":
           description: One page. `next` is absent at the end.
@@ -573,9 +556,9 @@ paths:
                       type: object
                       required: [unread, mentions, badge]
                       properties:
-                        unread: {type: integer}
-                        mentions: {type: integer}
-                        badge: {type: integer, description: What the room adds to the user's badge.}
+                        unread: {type: integer, format: int64}
+                        mentions: {type: integer, format: int64}
+                        badge: {type: integer, format: int64, description: What the room adds to the user's badge.}
                   replacements:
                     description: For the other users, an older message that notifies them instead.
                     type: object
@@ -584,7 +567,7 @@ paths:
                       required: [offset, reason]
                       properties:
                         offset: {$ref: "#/components/schemas/Offset"}
-                        reason: {enum: [mention, reply, message]}
+                        reason: {type: string, enum: [mention, reply, message]}
                   completed: {$ref: "#/components/schemas/Offset"}
                   message: {$ref: "#/components/schemas/Item"}
                   meta: {$ref: "#/components/schemas/Meta"}
@@ -682,7 +665,7 @@ paths:
       summary: Creates an upload by tus 1.0. Any node serves uploads and downloads without a redirect.
       description: The body may have the first bytes, as `application/offset+octet-stream`.
       parameters:
-        - {name: Upload-Length, in: header, required: true, schema: {type: integer, minimum: 0}}
+        - {name: Upload-Length, in: header, required: true, schema: {type: integer, format: int64, minimum: 0}}
         - {name: Upload-Metadata, in: header, description: "The key `id`, a UUID's text in base64, makes the request idempotent. Other keys are ignored.", schema: {type: string}}
       responses:
         "201":
@@ -712,7 +695,7 @@ paths:
       summary: Adds bytes to an upload. After an error, some of them may be stored.
       description: The body has the bytes, as `application/offset+octet-stream`. Any other type is answered 415.
       parameters:
-        - {name: Upload-Offset, in: header, required: true, description: The upload's current offset., schema: {type: integer, minimum: 0}}
+        - {name: Upload-Offset, in: header, required: true, description: The upload's current offset., schema: {type: integer, format: int64, minimum: 0}}
       responses:
         "204": {$ref: "#/components/responses/Progress"}
         default: {$ref: "#/components/responses/Refused"}
@@ -729,7 +712,7 @@ paths:
       - {$ref: "#/components/parameters/file"}
       - {$ref: "#/components/parameters/life"}
       - {name: ticket, in: query, description: From a link. It replaces the token., schema: {type: string}}
-      - {name: download, in: query, description: "`1` makes browsers save the file.", schema: {type: integer, enum: [0, 1], default: 0}}
+      - {name: download, in: query, description: "`1` makes browsers save the file.", schema: {type: integer, format: int64, enum: [0, 1], default: 0}}
       - {name: If-None-Match, in: header, schema: {type: string}}
     get:
       operationId: download
@@ -741,10 +724,10 @@ paths:
       responses:
         "200":
           description: The file. Only some pictures, audio and video have their stated type; other files are `application/octet-stream`.
-          content: {"*/*": {}}
+          content: {"*/*": {schema: {type: string, format: binary}}}
         "206":
           description: The range.
-          content: {"*/*": {}}
+          content: {"*/*": {schema: {type: string, format: binary}}}
         "304": {description: The file has this `ETag`.}
         default: {$ref: "#/components/responses/Refused"}
     head:
@@ -904,7 +887,7 @@ paths:
               required: [consumer, offset]
               properties:
                 consumer: {$ref: "#/components/schemas/Consumer"}
-                offset: {type: integer, minimum: 0, maximum: 9007199254740991}
+                offset: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
                 reset: {type: boolean, description: "Sets the cursor to exactly this offset, also back. 0 removes it. Needs the action `manage`."}
                 user: {type: string, description: "Whose consumer it is, if not your own. Needs the action `manage`."}
                 lazy: {type: boolean, description: "Allows the node to wait up to 250 ms for a log entry that it can share. For read marks."}
@@ -917,7 +900,7 @@ paths:
                 type: object
                 required: [committed]
                 properties:
-                  committed: {type: integer, minimum: 0}
+                  committed: {type: integer, format: int64, minimum: 0}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/cursors/{consumer}:
@@ -940,8 +923,8 @@ paths:
                 type: object
                 required: [committed, unread]
                 properties:
-                  committed: {type: integer, minimum: 0}
-                  unread: {type: integer, minimum: 0}
+                  committed: {type: integer, format: int64, minimum: 0}
+                  unread: {type: integer, format: int64, minimum: 0}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/checkpoint:
@@ -976,8 +959,8 @@ paths:
       summary: Proves that messages are in a room's log.
       parameters:
         - {name: from, in: query, description: The first offset; the default is the first message kept., schema: {$ref: "#/components/schemas/Offset"}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 250, default: 100}}
-        - {name: size, in: query, description: That of the checkpoint; the default is the present one., schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
+        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, maximum: 250, default: 100}}
+        - {name: size, in: query, description: That of the checkpoint; the default is the present one., schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}}
       responses:
         "200":
           description: Messages in offset order, as they were hashed, and their proofs (RFC 6962, 2.1.1).
@@ -1007,8 +990,8 @@ paths:
       tags: [proofs]
       summary: Proves that a room's log has all that it had at an earlier size.
       parameters:
-        - {name: from, in: query, required: true, description: The earlier size., schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
-        - {name: to, in: query, description: The later size; the default is the present one., schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
+        - {name: from, in: query, required: true, description: The earlier size., schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}}
+        - {name: to, in: query, description: The later size; the default is the present one., schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}}
       responses:
         "200":
           description: The proof (RFC 6962, 2.1.2).
@@ -1059,7 +1042,7 @@ paths:
       tags: [sessions]
       summary: Publishes an event in the session whose token the request has.
       parameters:
-        - {name: else, in: query, description: What to do if the session is over or does not answer., schema: {enum: [new]}}
+        - {name: else, in: query, description: What to do if the session is over or does not answer., schema: {type: string, enum: [new]}}
       requestBody: {$ref: "#/components/requestBodies/Event"}
       responses:
         "200":
@@ -1083,21 +1066,107 @@ paths:
             application/json:
               schema: {type: object}
         default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/events:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+    get:
+      operationId: followRoom
+      tags: [streams]
+      summary: Streams a room's items.
+      parameters:
+        - {name: from, in: query, description: "An offset, `beginning`, `latest` or `committed`.", schema: {type: string}}
+        - {name: last, in: query, description: Starts this many items before the end., schema: {type: integer, format: int64}}
+        - {name: consumer, in: query, schema: {$ref: "#/components/schemas/Consumer"}}
+        - {name: life, in: query, schema: {type: string}}
+        - {name: ticket, in: query, description: It replaces the token., schema: {type: string}}
+        - {name: Last-Event-ID, in: header, schema: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/Events"}
+        "204": {description: "`Last-Event-ID` is `end`."}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/tickets:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+    post:
+      operationId: ticket
+      tags: [streams]
+      summary: Exchanges a token for a ticket to the room's events.
+      responses:
+        "200":
+          description: The ticket.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ticket, expires]
+                properties:
+                  ticket: {type: string}
+                  expires: {$ref: "#/components/schemas/Time"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/connection:
+    post:
+      operationId: openConnection
+      tags: [streams]
+      summary: Opens a connection that carries a socket's frames.
+      parameters:
+        - {name: poll, in: query, description: Ends the response after the first frame., schema: {type: boolean}}
+      requestBody:
+        description: A `hello` frame of asyncapi.yaml.
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: true}
+      responses:
+        "200": {$ref: "#/components/responses/Events"}
+        default: {$ref: "#/components/responses/Refused"}
+    delete:
+      operationId: closeConnection
+      tags: [streams]
+      summary: Closes a connection.
+      parameters:
+        - {$ref: "#/components/parameters/connection"}
+      responses:
+        "204": {description: It is closed.}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/connection/send:
+    post:
+      operationId: sendFrames
+      tags: [streams]
+      summary: Sends frames, one on each line.
+      parameters:
+        - {$ref: "#/components/parameters/connection"}
+        - {name: seq, in: query, required: true, description: Counts these requests from 1., schema: {type: integer, format: int64}}
+      requestBody:
+        content: {text/plain: {schema: {type: string}}}
+      responses:
+        "204": {description: The replies follow as frames.}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/connection/poll:
+    post:
+      operationId: pollFrames
+      tags: [streams]
+      summary: Waits for the next frames.
+      parameters:
+        - {$ref: "#/components/parameters/connection"}
+        - {name: after, in: query, required: true, description: The id of the last frame that you have., schema: {type: integer, format: int64}}
+        - {name: wait_ms, in: query, description: "At most 20,000, which is the default.", schema: {type: integer, format: int64}}
+      responses:
+        "200": {$ref: "#/components/responses/Events"}
+        default: {$ref: "#/components/responses/Refused"}
   /v1/cluster:
     get:
       operationId: cluster
       tags: [cluster]
       summary: Returns nodes and shards, enough for a client to find each room's owner by itself.
+      description: The admin port serves it too, without `node`. With tokens, only a role shows internal addresses and usage.
       parameters:
-        - {name: node, in: query, description: The node that is to answer. The request is relayed to it., schema: {type: integer, minimum: 1, maximum: 4294967295}}
+        - {name: node, in: query, description: The node that is to answer. The request is relayed to it., schema: {type: integer, format: int64, minimum: 1, maximum: 4294967295}}
       responses:
         "200":
           description: The cluster, as this node knows it.
           content:
             application/json:
-              schema:
-                type: object
-                required: [cluster, node, nodes, shards]
+              schema: {$ref: "#/components/schemas/Cluster"}
         default: {$ref: "#/components/responses/Refused"}
   /v1/sign-in:
     get:
@@ -1143,7 +1212,7 @@ paths:
           description: What the provider answered.
           content:
             application/json:
-              schema: {type: object}
+              schema: {type: object, additionalProperties: true}
         "400":
           description: The provider refuses, and `error` is its text; or the request is not valid.
           content:
@@ -1152,7 +1221,7 @@ paths:
                 type: object
                 required: [error]
                 properties:
-                  error: {type: [string, object]}
+                  error: {description: A text or an object.}
                   error_description: {type: string}
         default: {$ref: "#/components/responses/Refused"}
   /v1/sign-in/{provider}/device:
@@ -1181,7 +1250,7 @@ paths:
       summary: Answers if the process runs.
       security: [{}]
       parameters:
-        - {name: waited_ms, in: query, description: "How long another request of this client has been waiting. The answer is `409` if it may be at a frozen node.", schema: {type: integer, minimum: 0}}
+        - {name: waited_ms, in: query, description: "How long another request of this client has been waiting. The answer is `409` if it may be at a frozen node.", schema: {type: integer, format: int64, minimum: 0}}
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Refused"}
@@ -1203,6 +1272,1410 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Health"}
         "503": {$ref: "#/components/responses/Health"}
+  /metrics:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: metrics
+      tags: [admin]
+      x-role: viewer
+      summary: Returns this node's metrics. On loopback it needs no token.
+      responses:
+        "200":
+          description: The metrics.
+          content: {text/plain: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/routes:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: routes
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the admin routes.
+      responses:
+        "200":
+          description: The routes.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/AdminRoute"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/apps:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: apps
+      tags: [admin]
+      x-role: viewer
+      summary: Lists each app's versions, oldest first.
+      responses:
+        "200":
+          description: The versions, by app.
+          content:
+            application/json:
+              schema: {type: object, additionalProperties: {type: array, items: {$ref: "#/components/schemas/Deployment"}}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/apps/{app}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: app, in: path, required: true, schema: {type: string}}
+    put:
+      operationId: deployApp
+      tags: [admin]
+      x-role: operator
+      summary: Deploys an app.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [entry, files]
+              properties:
+                entry: {description: The file whose default export is the app., type: string}
+                files: {description: Source text by path., type: object, additionalProperties: {type: string}}
+      responses:
+        "200":
+          description: The version that runs.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Deployed"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: removeApp
+      tags: [admin]
+      x-role: operator
+      summary: Removes an app. Its rooms stay.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200":
+          description: The version that runs.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Deployed"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/apps/{app}/reserve:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: app, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: reserveApp
+      tags: [admin]
+      x-role: operator
+      summary: Makes new rooms refuse events until the first deploy.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200":
+          description: Done.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [reserved]
+                properties:
+                  reserved: {description: False if the app has a version., type: boolean}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/apps/{app}/rollback:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: app, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: rollBackApp
+      tags: [admin]
+      x-role: operator
+      summary: Deploys the code of an earlier version again.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+        - {name: version, in: query, description: The default is the previous one., schema: {type: integer, format: int64}}
+      responses:
+        "200":
+          description: The version that runs.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Deployed"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/backup:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    post:
+      operationId: cutBackup
+      tags: [admin]
+      x-role: admin
+      summary: Takes consistent views of all shards. Only `backup create` uses it.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200":
+          description: The views, in an internal format.
+          content:
+            application/json:
+              schema: {type: object, additionalProperties: true}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/backup/step:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    post:
+      operationId: readBackup
+      tags: [admin]
+      x-role: admin
+      summary: Reads a part of those views. Only `backup create` uses it.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content: {application/octet-stream: {schema: {type: string, format: binary}}}
+      responses:
+        "200":
+          description: An internal format.
+          content: {application/octet-stream: {schema: {type: string, format: binary}}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/backup/newest:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    put:
+      operationId: reportBackup
+      tags: [admin]
+      x-role: admin
+      summary: Records that a backup is complete and verified.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/BackupName"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: withdrawBackup
+      tags: [admin]
+      x-role: admin
+      summary: Withdraws that record. A newer record stays.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/BackupName"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/backup/users/~{user}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: user, in: path, required: true, schema: {$ref: "#/components/schemas/User"}}
+    post:
+      operationId: exportUser
+      tags: [admin]
+      x-role: admin
+      summary: Streams everything that a user has stored.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200":
+          description: JSON Lines, as erasure.md describes them.
+          content: {application/x-ndjson: {schema: {type: string, format: binary}}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/checks:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: checks
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the checks, without their secrets.
+      responses:
+        "200":
+          description: The checks, by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [checks, can_sign]
+                properties:
+                  checks: {type: array, items: {$ref: "#/components/schemas/Check"}}
+                  can_sign: {type: boolean}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/checks/{name}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: saveCheck
+      tags: [admin]
+      x-role: admin
+      summary: Adds a check, or with `replace` changes it.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/CheckChange"}
+      responses:
+        "200":
+          description: The check.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rooms, service, timeout_ms, on_failure, uses_initial_secret]
+                properties:
+                  rooms: {type: array, items: {type: string}}
+                  service: {type: string}
+                  timeout_ms: {type: integer, format: int64}
+                  on_failure: {type: string, enum: [retry, accept, refuse]}
+                  uses_initial_secret: {type: boolean}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    put:
+      operationId: putCheck
+      tags: [admin]
+      x-role: admin
+      summary: Adds or changes a check.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/CheckChange"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: removeCheck
+      tags: [admin]
+      x-role: admin
+      summary: Removes a check.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/cluster/activity:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: activity
+      tags: [admin]
+      x-role: operator
+      summary: Counts for a moment, and returns the busiest rooms and users.
+      parameters:
+        - {name: during_ms, in: query, description: "At most 5,000, which is the default.", schema: {type: integer, format: int64}}
+        - {name: prefix, in: query, schema: {type: string}}
+      responses:
+        "200":
+          description: The counts.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rooms, users, limited, errors]
+                properties:
+                  rooms: {type: array, items: {$ref: "#/components/schemas/Tally"}}
+                  users: {type: array, items: {$ref: "#/components/schemas/Tally"}}
+                  limited: {description: "Refusals by user, or by address.", type: array, items: {$ref: "#/components/schemas/Tally"}}
+                  errors: {description: One line for each part that is missing., type: array, items: {type: string}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/cluster/config:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: config
+      tags: [admin]
+      x-role: viewer
+      summary: Returns every node's settings. Secrets are hidden.
+      responses:
+        "200":
+          description: The settings.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cluster, nodes]
+                properties:
+                  cluster: {$ref: "#/components/schemas/Uuid"}
+                  nodes: {type: array, items: {$ref: "#/components/schemas/NodeSettings"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/cluster/doctor:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: doctor
+      tags: [admin]
+      x-role: viewer
+      summary: Returns the reports that `doctor` evaluates. Each node syncs a small test file.
+      responses:
+        "200":
+          description: The reports.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cluster, asked, is_upgrading, nodes]
+                properties:
+                  cluster: {$ref: "#/components/schemas/Uuid"}
+                  asked: {description: The node that collected them., type: integer, format: int64}
+                  is_upgrading: {type: boolean}
+                  nodes: {type: array, items: {$ref: "#/components/schemas/NodeReport"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/cluster/events:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: clusterEvents
+      tags: [admin]
+      x-role: viewer
+      summary: Returns every node's events.
+      parameters:
+        - {name: after, in: query, description: "For each node, the last number that you have, as in `1:17,2:4`.", schema: {type: string}}
+      responses:
+        "200":
+          description: One entry for each node.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/NodeEvents"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/cluster/largest-rooms:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: largestRooms
+      tags: [admin]
+      x-role: operator
+      summary: Returns the largest rooms in a part of the cluster.
+      parameters:
+        - {name: from, in: query, schema: {type: string}}
+        - {name: limit, in: query, description: The default is 20., schema: {type: integer, format: int64}}
+      responses:
+        "200":
+          description: The largest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rooms, errors, next]
+                properties:
+                  rooms: {type: array, items: {$ref: "#/components/schemas/RoomSize"}}
+                  errors: {description: One line for each part that is missing., type: array, items: {type: string}}
+                  next: {description: The `from` of the next part., type: [string, "null"]}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/cluster/logs:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: appLogs
+      tags: [admin]
+      x-role: viewer
+      summary: Returns every node's app logs.
+      parameters:
+        - {name: after, in: query, description: "For each node, the last number that you have, as in `1:17,2:4`.", schema: {type: string}}
+        - {name: app, in: query, schema: {type: string}}
+      responses:
+        "200":
+          description: One entry for each node.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/NodeLogs"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/cluster/place:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: place
+      tags: [admin]
+      x-role: viewer
+      summary: Returns the shard that holds a room, or would hold it.
+      parameters:
+        - {name: room, in: query, required: true, schema: {$ref: "#/components/schemas/RoomName"}}
+      responses:
+        "200":
+          description: The shard.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [shard]
+                properties:
+                  shard: {type: integer, format: int64}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/deleted-rooms:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: deletedRooms
+      tags: [admin]
+      x-role: operator
+      summary: Lists the deleted rooms that can be brought back.
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: after, in: query, schema: {type: string}}
+        - {name: limit, in: query, description: The default is 100., schema: {type: integer, format: int64}}
+      responses:
+        "200":
+          description: One page, by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [keeping, rooms, next, errors]
+                properties:
+                  keeping: {description: Whether rooms that are deleted from now on are kept., type: boolean}
+                  rooms: {type: array, items: {$ref: "#/components/schemas/DeletedRoom"}}
+                  next: {description: The `after` of the next page., type: [string, "null"]}
+                  errors: {description: One line for each part that is missing., type: array, items: {type: string}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    put:
+      operationId: keepDeletedRooms
+      tags: [admin]
+      x-role: admin
+      summary: Sets whether rooms that are deleted from now on are kept for a day.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Keeping"}
+      responses:
+        "200":
+          description: The setting.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Keeping"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/deleted-rooms/{life}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: life, in: path, required: true, description: As the list of deleted rooms shows it., schema: {type: string}}
+    delete:
+      operationId: purgeRoom
+      tags: [admin]
+      x-role: admin
+      summary: Removes a deleted room for good.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/deleted-rooms/{life}/undelete:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: life, in: path, required: true, description: As the list of deleted rooms shows it., schema: {type: string}}
+    post:
+      operationId: undeleteRoom
+      tags: [admin]
+      x-role: admin
+      summary: Brings a deleted room back.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+        - {name: as, in: query, description: Another name for it., schema: {$ref: "#/components/schemas/RoomName"}}
+      responses:
+        "200":
+          description: The room is back.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [room, life, messages]
+                properties:
+                  room: {$ref: "#/components/schemas/RoomName"}
+                  life: {type: string}
+                  messages: {type: integer, format: int64}
+        "202":
+          description: It is under way. Repeat the request.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/erasure-previews:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    post:
+      operationId: previewErasures
+      tags: [admin]
+      x-role: admin
+      summary: Counts what erasing these users would remove.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [users]
+              properties:
+                users: {type: array, items: {$ref: "#/components/schemas/User"}}
+      responses:
+        "200":
+          description: JSON Lines, as erasure.md describes them.
+          content: {application/x-ndjson: {schema: {type: string, format: binary}}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/erasures:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: erasures
+      tags: [admin]
+      x-role: viewer
+      summary: Lists all erasures.
+      responses:
+        "200":
+          description: The oldest first.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/Erasure"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/erasures/~{user}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: user, in: path, required: true, schema: {$ref: "#/components/schemas/User"}}
+    get:
+      operationId: erasure
+      tags: [admin]
+      x-role: viewer
+      summary: Returns a user's latest erasure.
+      responses:
+        "200":
+          description: The erasure.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Erasure"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    post:
+      operationId: erase
+      tags: [admin]
+      x-role: admin
+      summary: Begins to erase a user.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [revoke_for_ms]
+              properties:
+                revoke_for_ms: {description: How long the user's tokens stay revoked. It must exceed their lifetime., type: integer, format: int64}
+                delete_empty_groups: {description: Also delete the rooms that the user manages alone., type: boolean}
+      responses:
+        "200":
+          description: The erasure has begun.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Erasure"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/scheduled-erasures:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: scheduledErasures
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the erasures that wait for their time.
+      responses:
+        "200":
+          description: The next first.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/ScheduledErasure"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/scheduled-erasures/~{user}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: user, in: path, required: true, schema: {$ref: "#/components/schemas/User"}}
+    post:
+      operationId: scheduleErasure
+      tags: [admin]
+      x-role: admin
+      summary: Erases a user after a delay.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [delay_ms, revoke_for_ms]
+              properties:
+                delay_ms: {description: At most a year., type: integer, format: int64}
+                revoke_for_ms: {description: How long the user's tokens stay revoked. It must exceed their lifetime., type: integer, format: int64}
+      responses:
+        "200":
+          description: The erasure waits.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ScheduledErasure"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: cancelErasure
+      tags: [admin]
+      x-role: admin
+      summary: Cancels a user's erasure, unless it has begun.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200":
+          description: What was cancelled.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ScheduledErasure"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/events:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: nodeEvents
+      tags: [admin]
+      x-role: viewer
+      summary: Returns this node's events.
+      parameters:
+        - {name: after, in: query, description: The last number that you have., schema: {type: integer, format: int64}}
+      responses:
+        "200":
+          description: The oldest first.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/ClusterEvent"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/files:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: fileUsage
+      tags: [admin]
+      x-role: viewer
+      summary: Shows where files are stored, and how much.
+      responses:
+        "200":
+          description: The usage.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cluster, place, former, adopted, shards, nodes]
+                properties:
+                  cluster: {$ref: "#/components/schemas/Uuid"}
+                  place: {type: [string, "null"]}
+                  former: {description: The clusters that it was restored from., type: array, items: {$ref: "#/components/schemas/Uuid"}}
+                  adopted: {type: array, items: {$ref: "#/components/schemas/Uuid"}}
+                  shards: {type: integer, format: int64}
+                  nodes: {type: array, items: {$ref: "#/components/schemas/NodeFiles"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/files/adopted/{cluster}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: cluster, in: path, required: true, schema: {$ref: "#/components/schemas/Uuid"}}
+    put:
+      operationId: adoptFiles
+      tags: [admin]
+      x-role: admin
+      summary: Lets sweeps delete a former cluster's objects that no file needs.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: disownFiles
+      tags: [admin]
+      x-role: admin
+      summary: Ends an adoption.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/limits:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: limits
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the limits with their usage.
+      responses:
+        "200":
+          description: The limits.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [limits, own_rooms, errors]
+                properties:
+                  limits: {type: array, items: {$ref: "#/components/schemas/LimitUsage"}}
+                  own_rooms: {description: The users who are nearest to the limit of their own rooms., type: array, items: {$ref: "#/components/schemas/LimitUsage"}}
+                  errors: {description: One line for each part that is missing., type: array, items: {type: string}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/limits/{subject}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: subject, in: path, required: true, description: "`user:NAME`, `prefix:TEXT` or `own-rooms`.", schema: {type: string}}
+    put:
+      operationId: setLimit
+      tags: [admin]
+      x-role: operator
+      summary: Sets a limit. A missing field stays, and `null` removes it.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Limit"}
+      responses:
+        "200":
+          description: The limit.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Limit"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: removeLimit
+      tags: [admin]
+      x-role: operator
+      summary: Removes a limit. `own-rooms` stays, without bounds.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/nodes/{node}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: node, in: path, required: true, schema: {type: integer, format: int64}}
+    delete:
+      operationId: removeNode
+      tags: [admin]
+      x-role: admin
+      summary: Removes a node for good.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+        - {name: force, in: query, schema: {type: boolean}}
+        - {name: fewer_copies, in: query, schema: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/nodes/{node}/drain:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: node, in: path, required: true, schema: {type: integer, format: int64}}
+    post:
+      operationId: drainNode
+      tags: [admin]
+      x-role: operator
+      summary: Moves all replicas off a node.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+        - {name: force, in: query, schema: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/nodes/{node}/undrain:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: node, in: path, required: true, schema: {type: integer, format: int64}}
+    post:
+      operationId: undrainNode
+      tags: [admin]
+      x-role: operator
+      summary: Lets a node hold replicas again.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/outbound:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: outbound
+      tags: [admin]
+      x-role: viewer
+      summary: Says whether a restore has paused webhooks, calls and checks.
+      responses:
+        "200":
+          description: The state.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [paused, has_receivers]
+                properties:
+                  paused: {type: boolean}
+                  has_receivers: {description: Whether there are webhooks or services., type: boolean}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/outbound/resume:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    post:
+      operationId: resumeOutbound
+      tags: [admin]
+      x-role: admin
+      summary: Ends that pause.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/own-rooms/{room}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: room, in: path, required: true, schema: {$ref: "#/components/schemas/RoomName"}}
+    delete:
+      operationId: deleteOwnRoom
+      tags: [admin]
+      x-role: admin
+      summary: Deletes a user's own room, such as `~ann:notes`.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/own-rooms/{room}/options:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: room, in: path, required: true, schema: {$ref: "#/components/schemas/RoomName"}}
+    put:
+      operationId: setOwnRoomOptions
+      tags: [admin]
+      x-role: admin
+      summary: Changes the limits of a user's own room.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/OptionsChange"}
+      responses:
+        "200":
+          description: All options of the room.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ChangedOptions"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/proof-key:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    put:
+      operationId: enableProofs
+      tags: [admin]
+      x-role: admin
+      summary: Lets clients create rooms with proofs.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    post:
+      operationId: rotateProofKey
+      tags: [admin]
+      x-role: admin
+      summary: Adds a key for checkpoints, and retires the one before the present key.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/read-only:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: readOnly
+      tags: [admin]
+      x-role: viewer
+      summary: Says whether the cluster is read-only.
+      responses:
+        "200":
+          description: The state.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [read_only]
+                properties:
+                  read_only: {type: boolean}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    put:
+      operationId: beginReadOnly
+      tags: [admin]
+      x-role: admin
+      summary: Makes the cluster read-only. After a failure, repeat it.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: endReadOnly
+      tags: [admin]
+      x-role: admin
+      summary: Lets the cluster accept writes again.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/recovery:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: lostShards
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the shards that have lost their majority.
+      responses:
+        "200":
+          description: The shards, with their remaining copies.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/LostShard"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    post:
+      operationId: recoverShards
+      tags: [admin]
+      x-role: admin
+      summary: Continues shards from the copies with these replica ids.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: array, items: {type: integer, format: int64}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/revocations:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: revocations
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the revocations of tokens.
+      parameters:
+        - {name: force, in: query, description: It has no effect., schema: {type: boolean}}
+      responses:
+        "200":
+          description: The revocations.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/Revocation"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    post:
+      operationId: revokeTokens
+      tags: [admin]
+      x-role: operator
+      summary: Revokes the tokens of a user, with an id, or of a key.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+        - {name: force, in: query, description: It has no effect., schema: {type: boolean}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [subject]
+              properties:
+                subject: {$ref: "#/components/schemas/TokenSubject"}
+                issued_before: {description: Only the tokens that were issued before., $ref: "#/components/schemas/Time"}
+                until: {description: "The default is never for a user, and otherwise in a year.", $ref: "#/components/schemas/Time"}
+      responses:
+        "200":
+          description: Done.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Unconfirmed"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: unrevokeTokens
+      tags: [admin]
+      x-role: operator
+      summary: Makes a subject's tokens valid again.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+        - {name: force, in: query, description: It has no effect., schema: {type: boolean}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/TokenSubject"}
+      responses:
+        "200":
+          description: Done.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Unconfirmed"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/services:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: services
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the services, without their credentials.
+      responses:
+        "200":
+          description: The services, by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [services]
+                properties:
+                  services: {type: array, items: {$ref: "#/components/schemas/Service"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/services/{name}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: saveService
+      tags: [admin]
+      x-role: admin
+      summary: Adds a service, or with `replace` changes it.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/ServiceChange"}
+      responses:
+        "200":
+          description: The service.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Service"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    put:
+      operationId: putService
+      tags: [admin]
+      x-role: admin
+      summary: Adds or changes a service.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/ServiceChange"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: removeService
+      tags: [admin]
+      x-role: admin
+      summary: Removes a service, unless a check uses it.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/session-key:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    post:
+      operationId: rotateSessionKey
+      tags: [admin]
+      x-role: operator
+      summary: Rotates the key of sessions.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+        - {name: end_sessions, in: query, description: Also ends all sessions. Requires the role `admin`., schema: {type: boolean}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/token-keys:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: tokenKeys
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the keys of tokens.
+      responses:
+        "200":
+          description: All keys.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/TokenKeys"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/token-keys/{id}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: string}}
+    put:
+      operationId: addTokenKey
+      tags: [admin]
+      x-role: admin
+      summary: Adds the key `main-2`, `main-3` and so on, derived from the authority's key.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200":
+          description: All keys.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/TokenKeys"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: retireTokenKey
+      tags: [admin]
+      x-role: admin
+      summary: Retires a key for good.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200":
+          description: All keys.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/TokenKeys"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/upgrade:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: upgrade
+      tags: [admin]
+      x-role: viewer
+      summary: Returns the cluster's format, and each node's version.
+      responses:
+        "200":
+          description: The versions.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [format, newest_format, nodes]
+                properties:
+                  format: {type: integer, format: int64}
+                  newest_format: {type: integer, format: int64}
+                  nodes: {type: array, items: {$ref: "#/components/schemas/NodeVersion"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    post:
+      operationId: finishUpgrade
+      tags: [admin]
+      x-role: admin
+      summary: Switches to the newest format.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/verification:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: verifications
+      tags: [admin]
+      x-role: viewer
+      summary: Shows the verification of each shard's replicas.
+      parameters:
+        - {name: shard, in: query, schema: {type: integer, format: int64}}
+      responses:
+        "200":
+          description: One entry for each shard.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/Verification"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    post:
+      operationId: beginVerification
+      tags: [admin]
+      x-role: operator
+      summary: Begins a pass over one shard, or over all shards and all nodes' files.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+        - {name: shard, in: query, schema: {type: integer, format: int64}}
+      responses:
+        "200":
+          description: A pass has ended when `last.pass` reaches its number.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/Verification"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/verification/files:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: fileChecks
+      tags: [admin]
+      x-role: viewer
+      summary: Shows the check of each node's files.
+      responses:
+        "200":
+          description: One entry for each node.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: "#/components/schemas/FileCheck"}}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/webhooks:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    get:
+      operationId: webhooks
+      tags: [admin]
+      x-role: viewer
+      summary: Lists the webhooks with their lag and errors, without their credentials.
+      responses:
+        "200":
+          description: The webhooks, by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [webhooks, unanswered, time]
+                properties:
+                  webhooks: {type: array, items: {$ref: "#/components/schemas/Webhook"}}
+                  unanswered: {description: "By node, why its rooms are missing from the figures.", type: object, additionalProperties: {type: string}}
+                  time: {$ref: "#/components/schemas/Time"}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/webhooks/{name}:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: saveWebhook
+      tags: [admin]
+      x-role: admin
+      summary: Adds a webhook, or with `replace` changes it.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/WebhookChange"}
+      responses:
+        "200":
+          description: The webhook.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [url, notify, uses_initial_secret]
+                properties:
+                  url: {description: "Without user, password and query.", type: string}
+                  notify: {oneOf: [{$ref: "#/components/schemas/NotifyOptions"}, {type: "null"}]}
+                  uses_initial_secret: {type: boolean}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    put:
+      operationId: putWebhook
+      tags: [admin]
+      x-role: admin
+      summary: Does the same, with an empty response.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/WebhookChange"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+    delete:
+      operationId: removeWebhook
+      tags: [admin]
+      x-role: admin
+      summary: Removes a webhook, and drops its backlog.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/webhooks/{name}/secret:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: rotateWebhookSecret
+      tags: [admin]
+      x-role: admin
+      summary: Replaces a webhook's secret.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [secret, overlap_ms]
+              properties:
+                secret: {type: string}
+                overlap_ms: {description: How long the former secret signs too., type: integer, format: int64}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+  /v1/webhooks/{name}/skip:
+    servers: [{url: "http://127.0.0.1:7702"}]
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: skipWebhookItem
+      tags: [admin]
+      x-role: admin
+      summary: Never sends an item that is one of the webhook's `blockers`.
+      parameters:
+        - {$ref: "#/components/parameters/admin"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [room, offset]
+              properties:
+                room: {$ref: "#/components/schemas/RoomName"}
+                offset: {$ref: "#/components/schemas/Offset"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/AdminRefused"}
+webhooks:
+  room.items:
+    post:
+      operationId: roomItems
+      tags: [webhooks]
+      summary: A room's new items, in order and at least once. See webhooks.md.
+      security: [{}]
+      parameters: &signed
+        - {$ref: "#/components/parameters/webhookId"}
+        - {$ref: "#/components/parameters/webhookTimestamp"}
+        - {$ref: "#/components/parameters/webhookSignature"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RoomItemsEvent"}
+      responses:
+        2XX: {description: You have stored the event. Answer within 15 s.}
+  room.unread:
+    post:
+      operationId: roomUnread
+      tags: [webhooks]
+      summary: Users have not read a message. See notifications.md.
+      security: [{}]
+      parameters: *signed
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RoomUnreadEvent"}
+      responses:
+        2XX: {description: You have stored the event. Answer within 15 s.}
+  room.cleared:
+    post:
+      operationId: roomCleared
+      tags: [webhooks]
+      summary: Notifications are out of date. It is not retried.
+      security: [{}]
+      parameters: *signed
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RoomClearedEvent"}
+      responses:
+        2XX: {description: You have stored the event. Answer within 15 s.}
+  check:
+    post:
+      operationId: checkMessages
+      tags: [webhooks]
+      summary: Asks whether messages may be stored. See checks.md. Only a check with a secret signs it.
+      security: [{}]
+      parameters: *signed
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/CheckRequest"}
+      responses:
+        "200":
+          description: Your decisions.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/CheckReply"}
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, bearerFormat: JWT}
@@ -1215,12 +2688,17 @@ components:
       description: Only this life of the room, as `create` and `join` return it. A former one is answered `recreated`.
       schema: {type: string, pattern: "^(0|[1-9a-f][0-9a-f]{0,7})-(0|[1-9a-f][0-9a-f]{0,14})-(0|[1-9a-f][0-9a-f]{0,6})$"}
     file: {name: id, in: path, required: true, description: The id of an upload., schema: {$ref: "#/components/schemas/Uuid"}}
+    admin: {name: Roomkeeper-Admin, in: header, required: true, description: Any value. Browsers do not send it for other sites., schema: {type: string}}
+    connection: {name: Roomkeeper-Connection, in: header, required: true, description: The data of the event `key`., schema: {type: string}}
+    webhookId: {name: webhook-id, in: header, required: true, schema: {type: string}}
+    webhookTimestamp: {name: webhook-timestamp, in: header, required: true, description: Seconds since the Unix epoch., schema: {type: string}}
+    webhookSignature: {name: webhook-signature, in: header, required: true, description: As Standard Webhooks specifies., schema: {type: string}}
     tus: {name: Tus-Resumable, in: header, required: true, schema: {type: string, enum: ["1.0.0"]}}
     eventId: {name: id, in: query, description: Of the event. Sent again with the same one it has the same answer., schema: {$ref: "#/components/schemas/Uuid"}}
-    timeoutMs: {name: timeout_ms, in: query, description: How long to wait for the answer., schema: {type: integer, minimum: 1, maximum: 60000}}
+    timeoutMs: {name: timeout_ms, in: query, description: How long to wait for the answer., schema: {type: integer, format: int64, minimum: 1, maximum: 60000}}
   headers:
-    UploadOffset: {description: The bytes that are durable., required: true, schema: {type: integer, minimum: 0}}
-    UploadLength: {required: true, schema: {type: integer, minimum: 0}}
+    UploadOffset: {description: The bytes that are durable., required: true, schema: {type: integer, format: int64, minimum: 0}}
+    UploadLength: {required: true, schema: {type: integer, format: int64, minimum: 0}}
     UploadExpires: {description: When it is removed unless it gets more bytes. Absent once it is attached., schema: {type: string}}
   requestBodies:
     Grant:
@@ -1243,7 +2721,7 @@ components:
       required: true
       content:
         application/json:
-          schema: {type: object, required: [type], properties: {type: {type: string}}}
+          schema: {type: object, required: [type], properties: {type: {type: string}}, additionalProperties: true}
     Hold:
       required: true
       content:
@@ -1257,6 +2735,9 @@ components:
     Done:
       description: Done.
       content: {application/json: {schema: {type: object}}}
+    Events:
+      description: Server-sent events, as events.md describes them.
+      content: {text/event-stream: {schema: {type: string}}}
     Progress:
       description: How far the upload has come.
       headers:
@@ -1276,7 +2757,7 @@ components:
               answer: {}
               room: {$ref: "#/components/schemas/RoomName"}
               token: {type: string}
-              expires: {type: integer}
+              expires: {type: integer, format: int64}
     Elsewhere:
       description: Another node owns the room.
       headers:
@@ -1286,6 +2767,11 @@ components:
           schema:
             type: object
             required: [owner, url, epoch]
+            properties:
+              owner: {type: integer, format: int64}
+              url: {type: string}
+              epoch: {type: integer, format: int64}
+              shard: {type: integer, format: int64}
     Refused:
       description: >
         An error. `unavailable`, `timeout` and `internal` (503, 504, 500) mean that the result is unknown: send the request again,
@@ -1296,25 +2782,18 @@ components:
             type: object
             required: [error]
             properties:
-              error:
-                type: object
-                required: [code, message, retry]
-                properties:
-                  code:
-                    enum: [bad_request, unauthorized, forbidden, not_found, already_exists, conflict, invalid, trimmed,
-                      recreated, too_late, gone, too_large, rate_limited, unavailable, timeout, internal]
-                  cause:
-                    type: string
-                    description: >
-                      Tells apart errors of one code: `token_revoked`, `no_grant`, `restricted`, `no_message`, `no_upload`, `no_file`,
-                      `storage_limit`, `disk_full`, `check_unavailable`, `file_storage_unavailable`, `not_owner`, `file_lost`,
-                      `shard_full`, `node_busy`, `too_many_uploads`, `upload_stalled`, `revoked_meanwhile` or `read_only`. Treat an unknown cause as none.
-                  message: {type: string}
-                  retry: {type: boolean}
-                  first: {type: integer}
-                  next: {type: integer}
-                  until: {type: integer, description: "With the cause `restricted`: its end, in milliseconds since 1970."}
-                  retry_after_ms: {type: integer}
+              error: {$ref: "#/components/schemas/Failure"}
+    AdminRefused:
+      description: >
+        An error: 400 for a malformed request, 401 and 403 for the caller, 409 if the cluster refuses the change, and 503 if the
+        outcome is unknown, so that you may retry.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [error]
+            properties:
+              error: {description: "A text, or an object like that of the client port."}
     Health:
       description: The node's state, and if it is not ready, the reason.
       content:
@@ -1326,16 +2805,16 @@ components:
               status: {type: string}
               reason: {type: string}
               cluster: {type: string, description: "With `/healthz`: who answers. Absent before the node has joined, as is `node`."}
-              node: {type: integer}
+              node: {type: integer, format: int64}
               process: {type: string, description: Drawn when the process starts.}
   schemas:
     RoomName: {type: string, minLength: 1, maxLength: 128, pattern: "^(~[^:\\x00-\\x1f\\x7f-\\x9f]+:[A-Za-z0-9._~:-]|[A-Za-z0-9_:-]|\\.[A-Za-z0-9_~:-]|\\.\\.[A-Za-z0-9._~:-])[A-Za-z0-9._~:-]*$"}
-    Consumer: {type: string, pattern: "^([A-Za-z0-9 _:-]|\\.[A-Za-z0-9 _:-]|\\.\\.[A-Za-z0-9 ._:-])[A-Za-z0-9 ._:-]{0,125}$"}
+    Consumer: {description: "At most 128 bytes, and neither `.` nor `..`.", type: string, minLength: 1, maxLength: 128, pattern: "^([^.\\x00-\\x1f\\x7f-\\x9f]|\\.[^.\\x00-\\x1f\\x7f-\\x9f]|\\.\\.[^\\x00-\\x1f\\x7f-\\x9f])[^\\x00-\\x1f\\x7f-\\x9f]*$"}
     User: {type: string, minLength: 1, maxLength: 128}
-    Actions: {type: array, minItems: 1, items: {enum: [publish, subscribe, history, create, delete, presence, manage]}}
+    Actions: {type: array, minItems: 1, items: {type: string, enum: [publish, subscribe, history, create, delete, presence, manage]}}
     Uuid: {type: string, format: uuid}
-    Offset: {type: integer, minimum: 1, maximum: 9007199254740991}
-    Time: {description: Milliseconds since the Unix epoch., type: integer, minimum: 0, maximum: 9007199254740991}
+    Offset: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
+    Time: {description: Milliseconds since the Unix epoch., type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
     Data: {description: Any JSON value. It is delivered byte for byte.}
     Mentions:
       description: Whom a message mentions. Not in edits, redactions or parts, nor with `"unread":false`.
@@ -1354,32 +2833,32 @@ components:
           id: {description: A complete upload of the sender., $ref: "#/components/schemas/Uuid"}
           name: {description: "At most 255 bytes, without a path or control characters.", type: string, minLength: 1, maxLength: 255}
           type: {description: A media type without parameters., type: string, maxLength: 127, default: application/octet-stream}
-          size: {type: integer, minimum: 0, maximum: 9007199254740991}
-          width: {type: integer, minimum: 0, maximum: 4294967295}
-          height: {type: integer, minimum: 0, maximum: 4294967295}
+          size: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
+          width: {type: integer, format: int64, minimum: 0, maximum: 4294967295}
+          height: {type: integer, format: int64, minimum: 0, maximum: 4294967295}
           thumbnail: {description: "Another upload, of at most 256 KiB.", $ref: "#/components/schemas/Uuid"}
-    Meta: {description: "A room's description, at most 4,096 bytes. By convention it has `title` and `picture`.", type: object}
-    NotifyLevel: {description: "`default` means `all` up to 100 grants, and otherwise `mentions`.", enum: [default, all, mentions, none]}
+    Meta: {description: "A room's description, at most 4,096 bytes. By convention it has `title` and `picture`.", type: object, additionalProperties: true}
+    NotifyLevel: {description: "`default` means `all` up to 100 grants, and otherwise `mentions`.", type: string, enum: [default, all, mentions, none]}
     ReactionTotal:
       type: object
       required: [data, users]
       properties:
         data: {description: "The kind: any JSON value."}
-        users: {description: The number of distinct users., type: integer, minimum: 1}
+        users: {description: The number of distinct users., type: integer, format: int64, minimum: 1}
         own: {description: The ids of your own reactions., type: array, maxItems: 10, items: {$ref: "#/components/schemas/Uuid"}}
     Badge:
       type: object
       required: [rooms, messages, mentions]
       properties:
-        rooms: {type: integer, minimum: 0}
-        messages: {type: integer, minimum: 0}
-        mentions: {type: integer, minimum: 0}
+        rooms: {type: integer, format: int64, minimum: 0}
+        messages: {type: integer, format: int64, minimum: 0}
+        mentions: {type: integer, format: int64, minimum: 0}
     Item:
       type: object
       required: [offset, epoch, id, from, time]
       properties:
         offset: {$ref: "#/components/schemas/Offset"}
-        epoch: {type: integer, minimum: 1}
+        epoch: {type: integer, format: int64, minimum: 1}
         id: {$ref: "#/components/schemas/Uuid"}
         from: {type: string}
         time: {$ref: "#/components/schemas/Time"}
@@ -1390,7 +2869,7 @@ components:
         kind: {description: "Absent in a message. `edit`, `redaction`, `grant`, `revocation` or `erasure`; skip items of other kinds.", type: string}
         ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
         unread: {description: "`false` if the message does not count as unread.", type: boolean}
-        stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
+        stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", type: string, enum: [open, part, end]}
         mentions: {$ref: "#/components/schemas/Mentions"}
         files: {$ref: "#/components/schemas/Files"}
         thread: {description: "The reply stays in its thread, and is read there. Needs `ref`.", type: boolean}
@@ -1400,13 +2879,13 @@ components:
         user: {description: "The user of a grant, revocation or erasure.", type: string}
         actions: {$ref: "#/components/schemas/Actions"}
         edited: {description: "This and the following fields are only in pages.", $ref: "#/components/schemas/Time"}
-        replies: {type: integer, minimum: 1}
-        reactions: {type: integer, minimum: 1}
-        latest_reactions: {description: Items., type: array, items: {type: object}}
+        replies: {type: integer, format: int64, minimum: 1}
+        reactions: {type: integer, format: int64, minimum: 1}
+        latest_reactions: {type: array, items: {$ref: "#/components/schemas/Item"}}
         parts: {description: The data of a stream's parts., type: array, items: {}}
-        progress: {enum: [streaming, ended, abandoned]}
+        progress: {type: string, enum: [streaming, ended, abandoned]}
         reaction_totals: {description: Most used first., type: array, maxItems: 50, items: {$ref: "#/components/schemas/ReactionTotal"}}
-        unread_replies: {description: Only with `threads`., type: integer, minimum: 1, maximum: 100}
+        unread_replies: {description: Only with `threads`., type: integer, format: int64, minimum: 1, maximum: 100}
     Proof: {description: Hashes in base64., type: array, items: {type: string, minLength: 44, maxLength: 44}}
     Member:
       type: object
@@ -1419,18 +2898,18 @@ components:
       type: object
       additionalProperties: false
       properties:
-        retain_ms: {type: integer, minimum: 1, maximum: 9007199254740991}
-        retain_messages: {description: "Counts items: edits, reactions and grants too.", type: integer, minimum: 1, maximum: 9007199254740991}
-        retain_bytes: {type: integer, minimum: 1, maximum: 9007199254740991}
+        retain_ms: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
+        retain_messages: {description: "Counts items: edits, reactions and grants too.", type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
+        retain_bytes: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
         presence: {type: boolean}
-        max_members: {type: integer, minimum: 1, maximum: 4294967295}
+        max_members: {type: integer, format: int64, minimum: 1, maximum: 4294967295}
         proofs: {type: boolean}
-        access: {description: "With `granted`, users also need a grant. That is the default for a token with `manage` and no role.", enum: [token, granted]}
+        access: {description: "With `granted`, users also need a grant. That is the default for a token with `manage` and no role.", type: string, enum: [token, granted]}
     Create:
       type: object
       properties:
         options: {$ref: "#/components/schemas/Options"}
-        placement: {enum: [hash, least_loaded]}
+        placement: {type: string, enum: [hash, least_loaded]}
         app: {type: string, pattern: "^[A-Za-z0-9._-]{1,64}$"}
         meta: {$ref: "#/components/schemas/Meta"}
         receipts: {description: Members see how far the others have read. Needs the access `granted`., type: boolean}
@@ -1451,43 +2930,50 @@ components:
       type: object
       required: [owner, epoch, life]
       properties:
-        owner: {type: integer}
-        epoch: {type: integer}
+        owner: {type: integer, format: int64}
+        epoch: {type: integer, format: int64}
         life: {type: string}
         existed: {description: "With `if_missing`: the room existed, and nothing was changed.", type: boolean}
     Room:
       type: object
-      required: [room, life, owner, epoch, first, next, messages, replicas]
+      required: [room, life, owner, epoch, shard, placed, first, next, messages, bytes, options, replicas]
       properties:
         room: {$ref: "#/components/schemas/RoomName"}
         life: {type: string}
-        owner: {type: integer}
-        epoch: {type: integer}
-        first: {type: integer}
-        next: {type: integer}
-        messages: {type: integer}
+        owner: {type: integer, format: int64}
+        epoch: {type: integer, format: int64}
+        shard: {type: integer, format: int64}
+        placed: {description: Whether it was put on another shard than its name hashes to., type: boolean}
+        first: {type: integer, format: int64}
+        next: {type: integer, format: int64}
+        messages: {type: integer, format: int64}
+        bytes: {description: Of the messages' data., type: integer, format: int64}
+        options: {$ref: "#/components/schemas/Options"}
         meta: {$ref: "#/components/schemas/Meta"}
         receipts: {type: boolean}
-        replicas:
-          type: array
-          items:
-            type: object
-            required: [node]
+        members: {description: Only in a room with presence., type: integer, format: int64}
+        replicas: {type: array, items: {$ref: "#/components/schemas/RoomReplica"}}
+    RoomReplica:
+      type: object
+      required: [node]
+      properties:
+        node: {type: integer, format: int64}
+        lag: {description: Log entries behind the owner., type: integer, format: int64}
     RoomSummary:
       type: object
       required: [room, life, messages, first, next]
       properties:
         room: {$ref: "#/components/schemas/RoomName"}
         life: {type: string}
-        owner: {type: integer}
-        messages: {type: integer}
-        first: {type: integer}
-        next: {type: integer}
-        members: {type: integer}
+        owner: {type: integer, format: int64}
+        messages: {type: integer, format: int64}
+        first: {type: integer, format: int64}
+        next: {type: integer, format: int64}
+        members: {type: integer, format: int64}
         items: {type: array, items: {$ref: "#/components/schemas/Item"}}
         actions: {description: "The user's grant, if any.", $ref: "#/components/schemas/Actions"}
-        unread: {description: Only with `consumer`., type: integer, minimum: 0}
-        retain_ms: {description: The room's option., type: integer, minimum: 1}
+        unread: {description: Only with `consumer`., type: integer, format: int64, minimum: 0}
+        retain_ms: {description: The room's option., type: integer, format: int64, minimum: 1}
         last: {description: "The newest message that counts as unread, with the content of its latest edit.", $ref: "#/components/schemas/Item"}
     Publish:
       type: object
@@ -1499,21 +2985,23 @@ components:
           maxItems: 1000
           items:
             type: object
-            required: [id, data]
+            description: Needs either `data` or `data_b64`.
+            required: [id]
             properties:
               id: {$ref: "#/components/schemas/Uuid"}
               data: {$ref: "#/components/schemas/Data"}
+              data_b64: {type: string, contentEncoding: base64}
               sent: {$ref: "#/components/schemas/Time"}
               ref: {description: The message that it replies or reacts to. Not checked., $ref: "#/components/schemas/Uuid"}
               unread: {description: Whether it counts as unread., type: boolean, default: true}
-              stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
-              part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
+              stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", type: string, enum: [open, part, end]}
+              part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, format: int64, minimum: 0, maximum: 4294967295}
               mentions: {$ref: "#/components/schemas/Mentions"}
               files: {$ref: "#/components/schemas/Files"}
               thread: {description: "The reply stays in its thread, and is read there. Needs `ref`.", type: boolean}
         expect: {$ref: "#/components/schemas/Offset"}
-        hold_ms: {type: integer, minimum: 1, maximum: 86400000}
-        timeout_ms: {description: "The server accepts 1 or more, but a time below 500 mostly ends in `timeout`.", type: integer, minimum: 500, maximum: 60000}
+        hold_ms: {type: integer, format: int64, minimum: 1, maximum: 86400000}
+        timeout_ms: {description: "The server accepts 1 or more, but a time below 500 mostly ends in `timeout`.", type: integer, format: int64, minimum: 500, maximum: 60000}
     Edit:
       type: object
       required: [messages]
@@ -1531,7 +3019,7 @@ components:
               data: {$ref: "#/components/schemas/Data"}
               sent: {$ref: "#/components/schemas/Time"}
         expect: {$ref: "#/components/schemas/Offset"}
-        timeout_ms: {type: integer, minimum: 500, maximum: 60000}
+        timeout_ms: {type: integer, format: int64, minimum: 500, maximum: 60000}
     Redact:
       type: object
       required: [messages]
@@ -1548,12 +3036,12 @@ components:
               ref: {description: The id of the message to change., $ref: "#/components/schemas/Uuid"}
               sent: {$ref: "#/components/schemas/Time"}
         expect: {$ref: "#/components/schemas/Offset"}
-        timeout_ms: {type: integer, minimum: 500, maximum: 60000}
+        timeout_ms: {type: integer, format: int64, minimum: 500, maximum: 60000}
     Published:
       type: object
       required: [epoch, offsets, duplicates]
       properties:
-        epoch: {type: integer}
+        epoch: {type: integer, format: int64}
         offsets: {type: array, items: {$ref: "#/components/schemas/Offset"}}
         duplicates: {type: array, items: {type: boolean}}
         held: {type: boolean}
@@ -1566,7 +3054,7 @@ components:
       properties:
         user: {$ref: "#/components/schemas/User"}
         actions: {description: "The default is publish, subscribe, history and presence.", $ref: "#/components/schemas/Actions"}
-        since: {description: "`now` hides all before a new grant; `beginning` shows all that the granting user sees.", enum: [beginning, now]}
+        since: {description: "`now` hides all before a new grant; `beginning` shows all that the granting user sees.", type: string, enum: [beginning, now]}
         unread: {description: "`false`: a new member starts with nothing unread.", type: boolean, default: true}
         by: {description: "The user for whom a token with `manage` invites. A new member must not have blocked that user.", $ref: "#/components/schemas/User"}
     UserState:
@@ -1589,11 +3077,11 @@ components:
       type: object
       required: [offset]
       properties:
-        offset: {description: "The offset of the change's item, or the room's last if nothing changed.", type: integer, minimum: 0}
+        offset: {description: "The offset of the change's item, or the room's last if nothing changed.", type: integer, format: int64, minimum: 0}
     Describe:
       type: object
       additionalProperties: false
-      anyOf: [{required: [meta]}, {required: [receipts]}]
+      description: Needs at least one field.
       properties:
         meta: {description: "Replaces the description. `{}` removes it.", $ref: "#/components/schemas/Meta"}
         receipts: {type: boolean}
@@ -1632,10 +3120,10 @@ components:
         incomplete: {description: "Some shards did not answer, so the counts may be too low.", type: boolean}
     Search:
       type: object
-      anyOf: [{required: [q]}, {required: [has]}]
+      description: Needs `q` or `has`.
       properties:
         q: {description: "The query, of which the first 256 bytes count: see search.md. It may be empty only with `has`.", type: string, maxLength: 65536}
-        has: {description: Only messages with files., enum: [file]}
+        has: {description: Only messages with files., type: string, enum: [file]}
         prefix: {description: "As in a list of rooms. Ignored in a search of one room, as are `granted` and `partial`.", type: string, maxLength: 128}
         granted: {type: boolean}
         partial: {type: boolean}
@@ -1644,7 +3132,7 @@ components:
         from_time: {$ref: "#/components/schemas/Time"}
         to_time: {$ref: "#/components/schemas/Time"}
         fields: {description: 'JSON pointers to the texts within `data`. The default is "" and "/text".', type: array, maxItems: 8, items: {type: string, maxLength: 128, pattern: "^(/.*)?$"}}
-        limit: {type: integer, minimum: 1, maximum: 100, default: 20}
+        limit: {type: integer, format: int64, minimum: 1, maximum: 100, default: 20}
         after: {description: The `next` of the previous reply., type: string, minLength: 1, maxLength: 512}
     Hits:
       type: object
@@ -1669,3 +3157,720 @@ components:
       required: [offsets]
       properties:
         offsets: {type: array, items: {$ref: "#/components/schemas/Offset"}}
+    Failure:
+      type: object
+      required: [code, message, retry]
+      properties:
+        code: {type: string, enum: [bad_request, unauthorized, forbidden, not_found, already_exists, conflict, invalid, trimmed, recreated, too_late, gone, too_large, rate_limited, unavailable, timeout, internal]}
+        cause:
+          type: string
+          description: >
+            Tells apart errors of one code: `token_revoked`, `no_grant`, `restricted`, `no_message`, `no_upload`, `no_file`,
+            `storage_limit`, `disk_full`, `check_unavailable`, `file_storage_unavailable`, `not_owner`, `file_lost`,
+            `shard_full`, `node_busy`, `too_many_uploads`, `upload_stalled`, `revoked_meanwhile` or `read_only`. Treat an unknown cause as none.
+        message: {type: string}
+        retry: {type: boolean}
+        first: {description: "With `trimmed`: the first offset that is kept.", type: integer, format: int64}
+        next: {description: "With the `conflict` of an `expect`: the room's next offset.", type: integer, format: int64}
+        until: {description: "With the cause `restricted`: its end.", $ref: "#/components/schemas/Time"}
+        retry_after_ms: {type: integer, format: int64}
+        items: {description: "With `invalid`: the refused messages.", type: array, items: {$ref: "#/components/schemas/RefusedItem"}}
+    RefusedItem:
+      type: object
+      required: [index, id, reason]
+      properties:
+        index: {type: integer, format: int64}
+        id: {$ref: "#/components/schemas/Uuid"}
+        reason: {type: string}
+    OptionsChange:
+      type: object
+      required: [options]
+      properties:
+        options:
+          type: object
+          description: A number sets a limit, and `null` removes it.
+          additionalProperties: false
+          properties:
+            retain_ms: {type: [integer, "null"], format: int64, minimum: 1, maximum: 9007199254740991}
+            retain_messages: {type: [integer, "null"], format: int64, minimum: 1, maximum: 9007199254740991}
+            retain_bytes: {type: [integer, "null"], format: int64, minimum: 1, maximum: 9007199254740991}
+            max_members: {type: [integer, "null"], format: int64, minimum: 1, maximum: 4294967295}
+    ChangedOptions:
+      type: object
+      required: [options]
+      properties:
+        options: {$ref: "#/components/schemas/Options"}
+    Cluster:
+      type: object
+      required: [cluster, node, version, format, newest_format, meta_leader, nodes, shards]
+      properties:
+        cluster: {$ref: "#/components/schemas/Uuid"}
+        node: {description: The node that answers., type: integer, format: int64}
+        version: {type: string}
+        format: {type: integer, format: int64}
+        newest_format: {type: integer, format: int64}
+        meta_leader: {type: [integer, "null"], format: int64}
+        awaits_nodes: {description: It serves nothing until more initial nodes have joined., type: boolean}
+        not_ready: {description: Why the node that answers is not ready., type: string}
+        warnings: {type: array, items: {type: string}}
+        nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
+        shards: {type: array, items: {$ref: "#/components/schemas/Shard"}}
+        transfers: {type: array, items: {$ref: "#/components/schemas/Transfer"}}
+        moves: {type: array, items: {$ref: "#/components/schemas/ShardMove"}}
+        survival: {$ref: "#/components/schemas/Survival"}
+        shard_usage: {type: array, items: {$ref: "#/components/schemas/ShardUsage"}}
+    Node:
+      type: object
+      required: [node, url, admin, zone, weight, state, votes, alive]
+      properties:
+        node: {type: integer, format: int64}
+        url: {type: string}
+        peer: {type: string}
+        admin: {type: [string, "null"]}
+        zone: {type: [string, "null"]}
+        weight: {type: integer, format: int64}
+        state: {description: "Such as `active`, `draining` or `lost`.", type: string}
+        votes: {type: boolean}
+        alive: {type: boolean}
+        load: {$ref: "#/components/schemas/NodeLoad"}
+    NodeLoad:
+      type: object
+      required: [messages_per_s, bytes_per_s, deliveries_per_s, subscribers, age_ms]
+      properties:
+        messages_per_s: {type: integer, format: int64}
+        bytes_per_s: {type: integer, format: int64}
+        deliveries_per_s: {type: integer, format: int64}
+        subscribers: {type: integer, format: int64}
+        age_ms: {type: integer, format: int64}
+    Shard:
+      type: object
+      required: [shard, owner, epoch, preferred, replicas]
+      properties:
+        shard: {type: integer, format: int64}
+        owner: {type: [integer, "null"], format: int64}
+        epoch: {type: integer, format: int64}
+        preferred: {type: [integer, "null"], format: int64}
+        missing_voters: {type: integer, format: int64}
+        replicas: {type: array, items: {$ref: "#/components/schemas/Replica"}}
+        moving_to: {type: array, items: {type: integer, format: int64}}
+    Replica:
+      type: object
+      required: [node, replica, lag]
+      properties:
+        node: {type: integer, format: int64}
+        replica: {type: integer, format: int64}
+        lag: {description: Entries behind the owner. Only the owner knows it., type: [integer, "null"], format: int64}
+        quarantined: {type: boolean}
+    Transfer:
+      description: A replica that catches up. Without a shard, it is one of meta.
+      type: object
+      required: [shard, from, to, phase, sent_bytes, total_bytes, entries_behind, elapsed_ms]
+      properties:
+        shard: {type: [integer, "null"], format: int64}
+        from: {type: integer, format: int64}
+        to: {type: integer, format: int64}
+        phase: {type: string, enum: [queued, exporting, sending, installing, replaying]}
+        sent_bytes: {type: integer, format: int64}
+        total_bytes: {type: integer, format: int64}
+        entries_behind: {type: integer, format: int64}
+        elapsed_ms: {type: integer, format: int64}
+        obstacle: {type: string, enum: [no_space, stalled, repeating, too_slow]}
+    ShardMove:
+      type: object
+      required: [shard, from, to, at, reason]
+      properties:
+        shard: {type: integer, format: int64}
+        from: {type: integer, format: int64}
+        to: {type: integer, format: int64}
+        at: {$ref: "#/components/schemas/Time"}
+        reason: {type: string}
+    ShardUsage:
+      type: object
+      required: [shard, owner, messages_per_s, bytes_per_s, deliveries_per_s, subscribers, size_bytes]
+      properties:
+        shard: {type: integer, format: int64}
+        owner: {type: integer, format: int64}
+        messages_per_s: {type: integer, format: int64}
+        bytes_per_s: {type: integer, format: int64}
+        deliveries_per_s: {type: integer, format: int64}
+        subscribers: {type: integer, format: int64}
+        size_bytes: {type: integer, format: int64}
+    Survival:
+      type: object
+      required: [nodes, critical_nodes, zones, critical_zones, backup_age_s, is_single_node, gaps]
+      properties:
+        nodes: {description: How many more nodes the cluster can lose., type: integer, format: int64}
+        critical_nodes: {type: array, items: {type: integer, format: int64}}
+        zones: {description: It can lose any one of these., type: array, items: {type: string}}
+        critical_zones: {type: array, items: {type: string}}
+        backup_age_s: {type: [integer, "null"], format: int64}
+        is_single_node: {type: boolean}
+        gaps: {type: array, items: {$ref: "#/components/schemas/Gap"}}
+    Gap:
+      type: object
+      required: [kind, text, remedy, is_deliberate]
+      properties:
+        kind: {description: "Such as `node`, `zone` or `backup`.", type: string}
+        text: {type: string}
+        remedy: {type: string}
+        is_deliberate: {type: boolean}
+    AdminRoute:
+      type: object
+      required: [method, path, role, query, is_private, about]
+      properties:
+        method: {type: string}
+        path: {type: string}
+        role: {type: string, enum: [viewer, operator, admin]}
+        query: {type: array, items: {type: string}}
+        is_private: {description: Whether it needs a token on loopback too., type: boolean}
+        about: {type: string}
+    Deployment:
+      type: object
+      required: [version, code_of, bytes, by, at_ms]
+      properties:
+        version: {type: integer, format: int64}
+        code_of: {description: The version that its code came with. 0 if the app was removed., type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        by: {type: string}
+        at_ms: {$ref: "#/components/schemas/Time"}
+    Deployed:
+      type: object
+      required: [version, changed]
+      properties:
+        version: {type: integer, format: int64}
+        changed: {description: Whether another version ran before., type: boolean}
+    BackupName:
+      type: object
+      required: [cluster, time]
+      properties:
+        cluster: {$ref: "#/components/schemas/Uuid"}
+        time: {$ref: "#/components/schemas/Time"}
+    Check:
+      type: object
+      required: [name, rooms, service, timeout_ms, on_failure, signed]
+      properties:
+        name: {type: string}
+        rooms: {type: array, items: {type: string}}
+        service: {type: string}
+        timeout_ms: {type: integer, format: int64}
+        on_failure: {type: string, enum: [retry, accept, refuse]}
+        signed: {type: boolean}
+        error: {description: Why no message passes it., type: string}
+    CheckChange:
+      description: A new check needs `rooms` and `service`. With `replace`, omitted fields stay.
+      type: object
+      properties:
+        rooms: {description: Patterns such as `dm:*`., type: array, items: {type: string}}
+        service: {type: string}
+        timeout_ms: {type: integer, format: int64}
+        on_failure: {type: string, enum: [retry, accept, refuse]}
+        secret: {description: "`whsec_` and at least 24 bytes in base64.", type: string}
+        initial_secret: {description: A secret that only a check without one takes., type: string}
+        replace: {type: boolean}
+    Tally:
+      type: object
+      required: [name, count, bytes, node]
+      properties:
+        name: {type: string}
+        count: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        node: {type: integer, format: int64}
+        reason: {description: The limit behind the latest refusal., type: string}
+    NodeSettings:
+      type: object
+      required: [node, settings]
+      properties:
+        node: {type: integer, format: int64}
+        settings: {type: array, items: {$ref: "#/components/schemas/Setting"}}
+        error: {type: string}
+    Setting:
+      type: object
+      required: [key, value, origin]
+      properties:
+        key: {type: string}
+        value: {description: Null if it is unset.}
+        origin: {type: string, enum: [default, file, environment, flag]}
+    NodeReport:
+      type: object
+      required: [node, zone, peer]
+      properties:
+        node: {type: integer, format: int64}
+        zone: {type: [string, "null"]}
+        peer: {type: [string, "null"]}
+        report: {description: For `doctor`. Its fields change between releases., type: object, additionalProperties: true}
+        error: {type: string}
+        port: {description: What the peer port of a silent node does.}
+    ClusterEvent:
+      type: object
+      required: [number, at_ms, kind, reason]
+      properties:
+        number: {type: integer, format: int64}
+        at_ms: {$ref: "#/components/schemas/Time"}
+        kind: {description: "Such as `election`, `hand_over` or `move`.", type: string}
+        shard: {type: integer, format: int64}
+        epoch: {type: integer, format: int64}
+        from: {type: integer, format: int64}
+        to: {type: integer, format: int64}
+        reason: {type: string}
+        duration_ms: {type: integer, format: int64}
+    NodeEvents:
+      type: object
+      required: [node, events]
+      properties:
+        node: {type: integer, format: int64}
+        events: {type: array, items: {$ref: "#/components/schemas/ClusterEvent"}}
+        error: {type: string}
+    AppLine:
+      type: object
+      required: [number, at_ms, app, room, level, text]
+      properties:
+        number: {type: integer, format: int64}
+        at_ms: {$ref: "#/components/schemas/Time"}
+        app: {type: string}
+        room: {type: [string, "null"]}
+        level: {type: string}
+        text: {type: string}
+    NodeLogs:
+      type: object
+      required: [node, events]
+      properties:
+        node: {type: integer, format: int64}
+        events: {type: array, items: {$ref: "#/components/schemas/AppLine"}}
+        error: {type: string}
+    RoomSize:
+      type: object
+      required: [room, shard, messages, bytes]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        shard: {type: integer, format: int64}
+        messages: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+    DeletedRoom:
+      type: object
+      required: [room, life, deleted, expires, messages, bytes]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {type: string}
+        deleted: {$ref: "#/components/schemas/Time"}
+        expires: {description: When it is purged at the latest., $ref: "#/components/schemas/Time"}
+        messages: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+    Keeping:
+      type: object
+      required: [keeping]
+      properties:
+        keeping: {type: boolean}
+    Erasure:
+      type: object
+      required: [user, by, began, finished, counts, id, stage, pending, shards, cluster]
+      properties:
+        user: {$ref: "#/components/schemas/User"}
+        by: {type: string}
+        began: {$ref: "#/components/schemas/Time"}
+        finished: {description: When the last shard was done., type: [integer, "null"], format: int64}
+        counts: {$ref: "#/components/schemas/ErasureCounts"}
+        alias: {description: What rooms show in place of the name., type: string}
+        deletes_empty_groups: {type: boolean}
+        id: {$ref: "#/components/schemas/Uuid"}
+        stage: {type: string, enum: [rooms, private_rooms]}
+        pending: {description: The shards that have not finished the stage., type: array, items: {type: integer, format: int64}}
+        checkpoints: {description: Internal., type: object, additionalProperties: true}
+        reaches_unknown_authors: {type: boolean}
+        shards: {type: integer, format: int64}
+        cluster: {$ref: "#/components/schemas/Uuid"}
+    ErasureCounts:
+      type: object
+      required: [messages, grants, cursors, holds, sessions, private_rooms, apps_told, apps_refused, apps_failed, failed_rooms]
+      properties:
+        messages: {type: integer, format: int64}
+        grants: {type: integer, format: int64}
+        cursors: {type: integer, format: int64}
+        holds: {type: integer, format: int64}
+        sessions: {type: integer, format: int64}
+        private_rooms: {type: integer, format: int64}
+        apps_told: {type: integer, format: int64}
+        apps_refused: {type: integer, format: int64}
+        apps_failed: {type: integer, format: int64}
+        failed_rooms: {description: The first three whose app failed., type: array, items: {$ref: "#/components/schemas/RoomName"}}
+    ScheduledErasure:
+      type: object
+      required: [user, by, due, revoke_for_ms, state]
+      properties:
+        user: {$ref: "#/components/schemas/User"}
+        by: {type: string}
+        due: {$ref: "#/components/schemas/Time"}
+        revoke_for_ms: {type: integer, format: int64}
+        state: {type: string, enum: [waiting, suspended, starting]}
+    NodeFiles:
+      type: object
+      required: [node]
+      properties:
+        node: {type: integer, format: int64}
+        usage: {$ref: "#/components/schemas/FileUsage"}
+        error: {type: string}
+    FileUsage:
+      type: object
+      required: [place, max_bytes, shard_max_bytes, keep_removed_s, backups_kept_s, shards, readers]
+      properties:
+        place: {description: Null if new files are embedded., type: [string, "null"]}
+        max_bytes: {type: integer, format: int64}
+        shard_max_bytes: {type: integer, format: int64}
+        keep_removed_s: {type: integer, format: int64}
+        backups_kept_s: {type: [integer, "null"], format: int64}
+        shards: {type: array, items: {$ref: "#/components/schemas/ShardFiles"}}
+        readers: {type: array, items: {$ref: "#/components/schemas/FileReader"}}
+    ShardFiles:
+      type: object
+      required: [shard, embedded_bytes]
+      properties:
+        shard: {type: integer, format: int64}
+        embedded_bytes: {type: integer, format: int64}
+    FileReader:
+      description: A cluster that may still read adopted objects.
+      type: object
+      required: [cluster, adopted, silence_s]
+      properties:
+        cluster: {$ref: "#/components/schemas/Uuid"}
+        adopted: {$ref: "#/components/schemas/Uuid"}
+        silence_s: {type: integer, format: int64}
+    Limit:
+      type: object
+      properties:
+        messages_per_second: {type: [integer, "null"], format: int64}
+        bytes: {type: [integer, "null"], format: int64}
+    LimitUsage:
+      type: object
+      required: [subject, limit, usage]
+      properties:
+        subject: {type: string}
+        limit: {$ref: "#/components/schemas/Limit"}
+        usage: {oneOf: [{$ref: "#/components/schemas/Usage"}, {type: "null"}]}
+    Usage:
+      type: object
+      required: [messages_per_second, bytes, refused]
+      properties:
+        messages_per_second: {type: number, format: double}
+        bytes: {type: integer, format: int64}
+        refused: {type: integer, format: int64}
+    LostShard:
+      type: object
+      required: [shard, lost, known, copies]
+      properties:
+        shard: {type: integer, format: int64}
+        lost: {description: The nodes of its lost voters., type: array, items: {type: integer, format: int64}}
+        known: {description: The last entry that one of them had., oneOf: [{$ref: "#/components/schemas/LogPosition"}, {type: "null"}]}
+        copies: {description: The best first., type: array, items: {$ref: "#/components/schemas/ShardCopy"}}
+        objection: {description: Why it must not be recovered., type: string}
+    ShardCopy:
+      type: object
+      required: [node, replica, last, quarantined]
+      properties:
+        node: {type: integer, format: int64}
+        replica: {type: integer, format: int64}
+        last: {oneOf: [{$ref: "#/components/schemas/LogPosition"}, {type: "null"}]}
+        quarantined: {type: boolean}
+    LogPosition:
+      type: object
+      required: [epoch, index]
+      properties:
+        epoch: {type: integer, format: int64}
+        index: {type: integer, format: int64}
+    TokenSubject:
+      description: Exactly one of these fields.
+      type: object
+      properties:
+        user: {type: string}
+        id: {description: A token's `jti`., type: string}
+        key: {description: A key's `kid`., type: string}
+    Revocation:
+      type: object
+      required: [subject, issued_before, until, by, at]
+      properties:
+        subject: {$ref: "#/components/schemas/TokenSubject"}
+        issued_before: {type: [integer, "null"], format: int64}
+        until: {type: integer, format: int64}
+        by: {type: string}
+        at: {$ref: "#/components/schemas/Time"}
+    Unconfirmed:
+      type: object
+      required: [unconfirmed]
+      properties:
+        unconfirmed: {description: The nodes that have not confirmed the change., type: array, items: {type: integer, format: int64}}
+    Service:
+      type: object
+      required: [name, url, headers, apps]
+      properties:
+        name: {type: string}
+        url: {description: "Without user, password and query.", type: string}
+        headers: {description: Only their names., type: array, items: {type: string}}
+        apps: {description: Null allows all apps., type: [array, "null"], items: {type: string}}
+        error: {type: string}
+    ServiceChange:
+      description: A new service needs `url`. With `replace`, omitted fields stay.
+      type: object
+      properties:
+        url: {type: string}
+        headers: {type: object, additionalProperties: {type: string}}
+        keep_headers: {description: Makes empty `headers` count as omitted., type: boolean}
+        apps: {description: The apps that may call it. Null allows all., type: [array, "null"], items: {type: string}}
+        replace: {type: boolean}
+    TokenKeys:
+      type: object
+      required: [keys]
+      properties:
+        keys: {type: array, items: {$ref: "#/components/schemas/TokenKey"}}
+        unconfirmed: {description: The nodes that have not confirmed the change., type: array, items: {type: integer, format: int64}}
+    TokenKey:
+      type: object
+      required: [id, fingerprint, is_retired, is_accepted, is_of_other_authority]
+      properties:
+        id: {type: string}
+        fingerprint: {type: string}
+        public_pem: {type: string}
+        is_retired: {type: boolean}
+        is_accepted: {type: boolean}
+        is_of_other_authority: {type: boolean}
+    NodeVersion:
+      type: object
+      required: [node]
+      properties:
+        node: {type: integer, format: int64}
+        version: {description: Absent if the node does not answer., type: string}
+        format: {type: integer, format: int64}
+        newest_format: {type: integer, format: int64}
+    Verification:
+      type: object
+      required: [shard, pass, due, bytes, obstacle, last]
+      properties:
+        shard: {type: integer, format: int64}
+        pass: {description: "The number of the pass that is running, or next.", type: integer, format: int64}
+        due: {$ref: "#/components/schemas/Time"}
+        bytes: {type: integer, format: int64}
+        obstacle: {type: [string, "null"]}
+        last: {oneOf: [{$ref: "#/components/schemas/Verdict"}, {type: "null"}]}
+    Verdict:
+      type: object
+      required: [pass, finished, findings, is_replaced]
+      properties:
+        pass: {type: integer, format: int64}
+        finished: {$ref: "#/components/schemas/Time"}
+        findings: {$ref: "#/components/schemas/Findings"}
+        is_replaced: {description: Whether the damaged replicas are being rebuilt., type: boolean}
+    Findings:
+      type: object
+      required: [bytes, differing, damaged]
+      properties:
+        bytes: {type: integer, format: int64}
+        differing: {type: array, items: {$ref: "#/components/schemas/ReplicaName"}}
+        damaged: {type: array, items: {$ref: "#/components/schemas/Damage"}}
+    Damage:
+      type: object
+      required: [member, reason]
+      properties:
+        member: {$ref: "#/components/schemas/ReplicaName"}
+        reason: {type: string}
+    ReplicaName:
+      type: object
+      required: [node, replica]
+      properties:
+        node: {type: integer, format: int64}
+        replica: {type: integer, format: int64}
+    FileCheck:
+      type: object
+      required: [node, due, is_running, bytes, obstacle, damaged, last]
+      properties:
+        node: {type: integer, format: int64}
+        due: {$ref: "#/components/schemas/Time"}
+        is_running: {type: boolean}
+        bytes: {type: integer, format: int64}
+        obstacle: {type: [string, "null"]}
+        damaged: {type: array, items: {$ref: "#/components/schemas/DamagedFile"}}
+        last: {oneOf: [{$ref: "#/components/schemas/CheckedFiles"}, {type: "null"}]}
+    DamagedFile:
+      type: object
+      required: [path, replica, reason, is_gone]
+      properties:
+        path: {type: string}
+        replica: {description: Its shard and its replica., type: [array, "null"], items: {type: integer, format: int64}}
+        reason: {type: string}
+        is_gone: {description: Whether the node has stopped using it., type: boolean}
+    CheckedFiles:
+      type: object
+      required: [finished, bytes]
+      properties:
+        finished: {$ref: "#/components/schemas/Time"}
+        bytes: {type: integer, format: int64}
+    Webhook:
+      type: object
+      required: [name, rooms, url, since, batch, lag_items, lag_ms, failing_rooms, delivered, missed, failures, last_error, last_missed, blockers]
+      properties:
+        name: {type: string}
+        rooms: {type: array, items: {type: string}}
+        url: {description: "Without user, password and query.", type: string}
+        since: {$ref: "#/components/schemas/Time"}
+        batch: {$ref: "#/components/schemas/BatchLimits"}
+        notify: {$ref: "#/components/schemas/NotifyOptions"}
+        lag_items: {type: integer, format: int64}
+        lag_ms: {type: integer, format: int64}
+        failing_rooms: {type: integer, format: int64}
+        delivered: {type: integer, format: int64}
+        missed: {type: integer, format: int64}
+        failures: {$ref: "#/components/schemas/WebhookFailures"}
+        last_error: {oneOf: [{$ref: "#/components/schemas/Incident"}, {type: "null"}]}
+        last_missed: {oneOf: [{$ref: "#/components/schemas/Incident"}, {type: "null"}]}
+        blockers: {description: The items that the receiver keeps refusing., type: array, items: {$ref: "#/components/schemas/Blocker"}}
+    WebhookChange:
+      description: A new webhook needs `rooms`, `url` and a secret. With `replace`, omitted fields stay.
+      type: object
+      properties:
+        rooms: {description: Patterns such as `chat:*`. They cannot change., type: array, items: {type: string}}
+        url: {type: string}
+        secret: {description: "`whsec_` and at least 24 bytes in base64.", type: string}
+        initial_secret: {description: A secret that only a new webhook takes., type: string}
+        replace: {type: boolean}
+        batch: {$ref: "#/components/schemas/BatchLimits"}
+        notify: {description: Makes a new webhook a notifying one., $ref: "#/components/schemas/NotifyOptions"}
+    BatchLimits:
+      type: object
+      properties:
+        items: {type: [integer, "null"], format: int64}
+        bytes: {type: [integer, "null"], format: int64}
+    NotifyOptions:
+      type: object
+      properties:
+        delay_ms: {description: How long users have to read a message., type: integer, format: int64}
+        repeat_ms: {description: A room reminds its users once in this time., type: integer, format: int64}
+        content: {description: Whether events have the messages' data., type: boolean}
+    WebhookFailures:
+      type: object
+      required: [status, timeout, network, storage]
+      properties:
+        status: {type: integer, format: int64}
+        timeout: {type: integer, format: int64}
+        network: {type: integer, format: int64}
+        storage: {type: integer, format: int64}
+    Incident:
+      type: object
+      required: [time, room, message]
+      properties:
+        time: {$ref: "#/components/schemas/Time"}
+        room: {type: [string, "null"]}
+        message: {type: string}
+    Blocker:
+      type: object
+      required: [room, life, offset]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {type: string}
+        offset: {$ref: "#/components/schemas/Offset"}
+    WebhookEvent:
+      description: Any event. Read `type`, and then decode the body as that event. Skip unknown types.
+      type: object
+      required: [type, timestamp, data]
+      properties:
+        type: {type: string}
+        timestamp: {type: string}
+        data: {}
+    RoomItemsEvent:
+      type: object
+      required: [type, timestamp, data]
+      properties:
+        type: {type: string, enum: [room.items]}
+        timestamp: {description: In RFC 3339., type: string}
+        data: {$ref: "#/components/schemas/RoomItems"}
+    RoomUnreadEvent:
+      type: object
+      required: [type, timestamp, data]
+      properties:
+        type: {type: string, enum: [room.unread]}
+        timestamp: {description: In RFC 3339., type: string}
+        data: {$ref: "#/components/schemas/RoomUnread"}
+    RoomClearedEvent:
+      type: object
+      required: [type, timestamp, data]
+      properties:
+        type: {type: string, enum: [room.cleared]}
+        timestamp: {description: In RFC 3339., type: string}
+        data: {$ref: "#/components/schemas/RoomCleared"}
+    RoomItems:
+      type: object
+      required: [room, life, items]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {type: string}
+        items: {description: Consecutive items. The last one of a deleted room has the kind `deletion`., type: array, items: {$ref: "#/components/schemas/Item"}}
+        missed: {$ref: "#/components/schemas/Missed"}
+    Missed:
+      description: Items that were removed before they were delivered, including both offsets.
+      type: object
+      required: [first, last]
+      properties:
+        first: {$ref: "#/components/schemas/Offset"}
+        last: {$ref: "#/components/schemas/Offset"}
+    RoomUnread:
+      type: object
+      required: [room, life, tag, messages, users]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {type: string}
+        tag: {description: "A hash of the room's name, under which its notifications replace each other.", type: string}
+        meta: {$ref: "#/components/schemas/Meta"}
+        messages: {description: Show each user only the one at their `offset`., type: array, items: {$ref: "#/components/schemas/Item"}}
+        users: {type: array, items: {$ref: "#/components/schemas/Recipient"}}
+    Recipient:
+      type: object
+      required: [user, reason, offset, unread]
+      properties:
+        user: {$ref: "#/components/schemas/User"}
+        reason: {type: string, enum: [mention, reply, message]}
+        offset: {$ref: "#/components/schemas/Offset"}
+        unread: {type: integer, format: int64}
+        mentions: {type: integer, format: int64}
+        replaces: {description: "The cleared notification whose place it takes, silently.", $ref: "#/components/schemas/Offset"}
+        valid_from: {description: Skip the devices that registered before it., $ref: "#/components/schemas/Time"}
+    RoomCleared:
+      type: object
+      required: [room, life, tag, users]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {type: string}
+        tag: {type: string}
+        users: {type: array, items: {$ref: "#/components/schemas/ClearedUser"}}
+    ClearedUser:
+      type: object
+      required: [user, offset]
+      properties:
+        user: {$ref: "#/components/schemas/User"}
+        offset: {$ref: "#/components/schemas/Offset"}
+    CheckRequest:
+      type: object
+      required: [room, from, messages]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        from: {type: string}
+        messages: {type: array, items: {$ref: "#/components/schemas/CheckedMessage"}}
+    CheckedMessage:
+      type: object
+      required: [id]
+      properties:
+        id: {$ref: "#/components/schemas/Uuid"}
+        kind: {type: string, enum: [edit]}
+        ref: {$ref: "#/components/schemas/Uuid"}
+        data: {$ref: "#/components/schemas/Data"}
+        data_b64: {type: string}
+        mentions: {$ref: "#/components/schemas/Mentions"}
+        thread: {type: boolean}
+        files: {$ref: "#/components/schemas/Files"}
+        unread: {type: boolean}
+        stream: {type: string, enum: [open, part, end]}
+    CheckReply:
+      type: object
+      required: [results]
+      properties:
+        results: {description: One for each message., type: array, items: {$ref: "#/components/schemas/CheckResult"}}
+    CheckResult:
+      description: Exactly one of these fields.
+      type: object
+      properties:
+        ok: {description: Only `true`., type: boolean}
+        refuse: {description: The reason that the sender sees., type: string}

@@ -121,12 +121,13 @@ fn bill_of_materials_has_every_crate_that_the_binary_names() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn query_parameters_of_the_openapi_document_are_known_to_a_node() {
+async fn openapi_document_has_every_route_and_fits_replies_and_webhooks() {
     let cluster = &Cluster::start(1).await.unwrap();
-    let url = cluster.url(0);
+    cluster.wait_owners_settled().await.unwrap();
+    let (url, admin) = (cluster.url(0), format!("http://{}", cluster.addresses(0).admin));
     let mut python = python("python").await;
-    let script = "chaos-tests/tests/e2e/documents/parameters.py";
-    println!("{}", run(python.args([script, "docs/openapi.yaml", url.as_str()])).await);
+    let script = "chaos-tests/tests/e2e/documents/openapi.py";
+    println!("{}", run(python.args(["-B", script, "docs/openapi.yaml", &url, &admin])).await);
 }
 
 /// One node, because schemathesis follows no redirects.
@@ -142,6 +143,11 @@ async fn openapi_document_fits_what_schemathesis_is_answered() {
     let st = st.arg("run").arg(&document).args(["--url", url.as_str()]).args([
         "--checks",
         "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance",
+        // The admin routes are on another port, and a stream never ends.
+        "--exclude-tag",
+        "admin",
+        "--exclude-tag",
+        "streams",
         "--phases",
         "examples,coverage,fuzzing",
         "--max-examples",
