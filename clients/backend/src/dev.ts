@@ -1,4 +1,3 @@
-#!/usr/bin/env node
 /** Runs `roomkeeper dev` with what a backend needs: a token key, and a notifying webhook. */
 import { execFile, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -8,7 +7,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs, promisify } from "node:util";
 
-const USAGE = `Usage: npx @roomkeeper/backend dev FOLDER [--notify URL] [--nodes 1] [--port 7700]
+export const DEV_USAGE = `Usage: npx @roomkeeper/backend dev FOLDER [--notify URL] [--nodes 1] [--port 7700]
 
 Runs a development cluster that requires tokens, until Ctrl-C.
 
@@ -21,7 +20,6 @@ const OPTIONS = {
   notify: { type: "string" },
   nodes: { type: "string", default: "1" },
   port: { type: "string" },
-  help: { type: "boolean", short: "h" },
 } as const;
 
 const run = promisify(execFile);
@@ -71,23 +69,14 @@ async function runCluster(folder: string, flags: string[], receiver: string | un
   return code ?? 1;
 }
 
-async function main(): Promise<number> {
-  const { values, positionals } = parseArgs({ options: OPTIONS, allowPositionals: true });
-  const [command, folder, ...extra] = positionals;
-  if (values.help) {
-    console.log(USAGE);
-    return 0;
-  }
-  if (command !== "dev" || !folder || extra.length > 0) throw new Error(`expected \`dev\` and a folder\n\n${USAGE}`);
+/** Returns the exit code. */
+export async function runDev(args: string[]): Promise<number> {
+  const { values, positionals } = parseArgs({ args, options: OPTIONS, allowPositionals: true });
+  const [folder, ...extra] = positionals;
+  if (!folder || extra.length > 0) throw new Error(`expected one folder\n\n${DEV_USAGE}`);
   if (values.notify !== undefined && !/^https?:\/\/./.test(values.notify)) {
     throw new Error(`--notify: "${values.notify}" is not a URL such as http://127.0.0.1:3000/api/unread`);
   }
   await createMissingKeys(folder);
   return runCluster(folder, ["--nodes", values.nodes, ...(values.port ? ["--port", values.port] : [])], values.notify);
 }
-
-process.exitCode = await main().catch((error: NodeJS.ErrnoException) => {
-  const isMissing = error.code === "ENOENT" && error.syscall === "spawn roomkeeper";
-  console.error(`error: ${isMissing ? "the program `roomkeeper` is not on the PATH" : error.message}`);
-  return 1;
-});

@@ -1,4 +1,5 @@
 /** The requests of webhooks and checks, which nodes sign as Standard Webhooks specifies. */
+import { randomUUID } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { isArrayBuffer, isUint8Array } from "node:util/types";
 import { Webhook, WebhookVerificationError } from "standardwebhooks";
@@ -49,6 +50,17 @@ export class WebhookSecret {
     const content = await this.#open(request, rawBody);
     if (!("messages" in content)) throw new WebhookError("this is no check's request; for a webhook, call verify");
     return content as CheckRequest;
+  }
+
+  /** Returns the headers that sign a request with this body, with each of the secrets. */
+  sign(body: string): Record<string, string> {
+    const id = `msg_${randomUUID()}`;
+    const time = new Date();
+    return {
+      "webhook-id": id,
+      "webhook-timestamp": String(Math.floor(time.getTime() / 1000)),
+      "webhook-signature": this.#verifiers.map((each) => each.sign(id, time, body)).join(" "),
+    };
   }
 
   async #open(request: AnyRequest, rawBody: RawBody | undefined): Promise<object> {

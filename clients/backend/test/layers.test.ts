@@ -19,7 +19,9 @@ const LAYERS = [
   "backend.ts",
   "index.ts",
   "push/",
+  "sender/",
   "dev.ts",
+  "cli.ts",
 ];
 
 const IMPORTS = readImports(join(import.meta.dirname, "../src"));

@@ -15,7 +15,7 @@ import type { Watches } from "./watches.js";
 
 /** Each is four times the former one. A task with another delay passes through several of the queue's rooms. */
 export const DELAYS_MS = [0, 1000, 4000, 16_000, 64_000, 256_000] as const;
-const RENDER_MS = 10_000;
+export const RENDER_MS = 10_000;
 /** An older push, such as that of a process that was frozen, may have been redacted or replaced. It is composed again. */
 const FRESH_MS = 15_000;
 

@@ -1,11 +1,13 @@
 /** Devices and the queue, on a real node, with Web Push to a mock. */
 import { randomUUID } from "node:crypto";
+import type { ServerResponse } from "node:http";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { InvalidDeviceError, type PushOptions } from "../../src/push/index.js";
 import { findService, KNOWN_SERVICES } from "../../src/push/providers/web-push.js";
+import { newSecret, startProgram } from "./program.js";
 import { startPushService } from "./push-service.js";
-import { addressesOf, operate, signIn, startSite, tagOf, useNode } from "./site.js";
+import { addNotifyingWebhook, addressesOf, operate, signIn, startSite, tagOf, useNode } from "./site.js";
 
 useNode();
 
@@ -310,4 +312,57 @@ test("the known services match by whole host names, over https", () => {
     "blob:https://fcm.googleapis.com/a",
   ];
   expect([...known, ...unknown].filter(isKnown)).toEqual(known);
+});
+
+test("the program takes a real webhook's events, and asks the backend for each text until it gets one", async () => {
+  const service = await startPushService();
+  const failures = new Map<string, (response: ServerResponse) => void>([
+    ["ida", (response) => response.writeHead(307, { Location: "/elsewhere" }).end()],
+    ["jon", (response) => response.end("Soup?")],
+    ["kim", (response) => response.end(JSON.stringify({ title: "", body: "x".repeat(70_000) }))],
+  ]);
+  const asked: string[] = [];
+  const program = await startProgram(service.origin, ({ user, message, meta }, response) => {
+    const fail = asked.includes(user) ? undefined : failures.get(user);
+    asked.push(user);
+    if (fail) fail(response);
+    else if (user === "lea") response.writeHead(204).end();
+    else response.end(JSON.stringify({ title: meta?.title, body: `${message.from} to ${user}: ${message.data}` }));
+  });
+  const users = ["ida", "jon", "kim", "lea", "max"];
+  const change = (type: string, user: string) => program.post({ type, data: { user, device: service.deviceOf(user) } });
+  for (const user of users) expect(await change("device.register", user)).toBe(204);
+  expect(await change("device.unregister", "max")).toBe(204);
+
+  const room = `program:${randomUUID()}`;
+  await signIn("site").create(room, { members: ["ann", ...users], meta: { title: "Lunch" } });
+  await addNotifyingWebhook(room, `${program.url}/events`, program.secret);
+  await signIn("ann").publish(room, "Soup?");
+  // A slow machine may repeat a push.
+  const shown = () => new Set(service.accepted.map(({ content }) => `${content.title}: ${content.body}`));
+  await expect.poll(() => shown().size >= failures.size && asked.includes("lea"), { timeout: 240_000 }).toBe(true);
+  const { key } = await (await fetch(`${program.url}/public-key`)).json();
+  const { code, log } = await program.stop();
+
+  expect(shown()).toEqual(new Set(failures.keys().map((user) => `Lunch: ann to ${user}: Soup?`)));
+  expect(service.accepted[0]!.headers.authorization).toContain(`k=${key}`);
+  expect(program.askedPaths).toEqual(new Set(["/text"]));
+  expect(asked).not.toContain("max");
+  expect(log).toContain("renderUrl");
+  expect(log).not.toContain("Soup?");
+  expect(code).toBe(0);
+});
+
+test("the program refuses requests that are unsigned or malformed, and devices of a locked-out user", async () => {
+  const service = await startPushService();
+  const { url, post } = await startProgram(service.origin, (_, response) => response.end());
+  const register = (data: object) => ({ type: "device.register", data: { user: "ned", device: service.deviceOf("ned"), ...data } });
+  expect((await fetch(`${url}/events`, { method: "POST", body: JSON.stringify(register({})) })).status).toBe(401);
+  expect(await post(register({}), newSecret())).toBe(401);
+  for (const event of [register({ user: 7 }), register({ device: {} }), { type: "device.register" }, { type: "push.render" }]) {
+    expect(await post(event)).toBe(400);
+  }
+  await operate("token", "revoke", "--user", "ned");
+  expect(await post(register({}))).toBe(409);
+  expect(await post({ type: "room.later" })).toBe(204);
 });

@@ -27,6 +27,16 @@ export async function operate(...args: string[]): Promise<void> {
   await promisify(execFile)(process.env["ROOMKEEPER_BIN"]!, [...args, "--token", token], { env: { ROOMKEEPER_URL: node.url } });
 }
 
+/** Adds a webhook that notifies after a second, until the test ends. */
+export async function addNotifyingWebhook(rooms: string, url: string, secret: string): Promise<void> {
+  const admin = new URL("/v1/webhooks/test", node.url);
+  admin.port = String(Number(admin.port) + 2);
+  const headers = { Authorization: `Bearer ${key.sign("olga", {}, { role: "admin" })}`, "Roomkeeper-Admin": "1" };
+  const body = JSON.stringify({ rooms: [rooms], url, secret, notify: { delay_ms: 1000 } });
+  expect((await fetch(admin, { method: "PUT", headers, body })).status).toBe(204);
+  onTestFinished(() => operate("webhook", "remove", "test"));
+}
+
 export const signIn = (user: string): Backend => new Backend({ url: node.url, user, key });
 export const tagOf = (room: string): string => createHash("sha256").update(room).digest("hex").slice(0, 16);
 
