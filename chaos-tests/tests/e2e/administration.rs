@@ -118,7 +118,7 @@ async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
     assert_eq!(refused.status, 409, "{}", refused.body);
 
     let said = audit_with(&cluster, "DELETE /v1/nodes/9", &viewer).await;
-    let lines: Vec<&str> = said.lines().collect();
+    let lines: Vec<&str> = said.lines().filter(|line| !line.ends_with("read: ~cluster:audit")).collect();
     assert_eq!(lines.len(), 3, "{said}");
     for (line, words) in lines.iter().zip([
         "op (admin) from 127.0.0.1: done: POST /v1/revocations: user ann",
@@ -145,7 +145,9 @@ async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
         }
     }
     let records = http(&cluster, 2, &viewer).get(AUDIT).await.unwrap();
-    assert_eq!(records.body["items"].as_array().unwrap().len(), 3, "{}", records.body);
+    let acts =
+        records.body["items"].as_array().unwrap().iter().filter(|item| item["data"]["act"].is_object());
+    assert_eq!(acts.count(), 3, "{}", records.body);
     run(&["token", "unrevoke", "--user", "ann", "--admin", &admins], &operator).await;
     assert_eq!(http(&cluster, 0, &ann).get("/v1/cluster").await.unwrap().status, 200);
 }

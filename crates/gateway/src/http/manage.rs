@@ -8,6 +8,7 @@ use axum::response::Response;
 use http::StatusCode;
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::forbidden;
+use roomkeeper_owner::audit::AccessKind;
 use roomkeeper_owner::{LocalRoom, RowsQuery};
 use roomkeeper_protocol::{Error, decode_options_json};
 use roomkeeper_types::OptionsChange;
@@ -83,6 +84,7 @@ pub(crate) async fn rows(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
     let wanted: &RowsQuery = &query(&request.parts.uri)?;
     let charge = edge.rooms.limiter().reply(identity.user()).map_err(Error::from)?;
     let call = HttpCall::new(&edge, request).await?;
-    let (_, page) = call.run(true, |room, _| async move { room.app_rows(life, wanted).await }).await?;
+    let (room, page) = call.run(true, |room, _| async move { room.app_rows(life, wanted).await }).await?;
+    room.record_access(AccessKind::Read, (&identity, call.address()));
     Ok(long_json(charge, &page))
 }

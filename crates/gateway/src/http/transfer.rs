@@ -13,6 +13,7 @@ use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_export::removals::Query;
 use roomkeeper_export::{MEDIA_TYPE, error_line};
 use roomkeeper_owner::LocalRoom;
+use roomkeeper_owner::audit::AccessKind;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_transfer::{GrantSource, Import, answer_import, import_step};
 use serde::Deserialize;
@@ -41,8 +42,9 @@ pub(crate) async fn export(
     let life = life(&request.parts.uri)?;
     let charge = edge.rooms.limiter().reply(identity.user()).map_err(Error::from)?;
     let call = HttpCall::new(&edge, request).await?;
-    let (_, pages) =
+    let (room, pages) =
         call.run(true, |room, _| async move { roomkeeper_transfer::export(&room, life).await }).await?;
+    room.record_access(AccessKind::Export, (&identity, call.address()));
     let pages = pages.flat_map(move |page| {
         // One page is in memory until the stream is dropped.
         let _charge = &charge;

@@ -29,6 +29,7 @@ impl LocalRoom {
         if let Some(reserving) = self.reserve_publish(identity, publish, arrived, charging) {
             admitted.customers = reserving.await?;
         }
+        self.audit_publish(identity, publish).await;
         Ok(admitted)
     }
 

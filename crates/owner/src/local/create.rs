@@ -12,6 +12,7 @@ use roomkeeper_types::{Access, AppName, ItemKind, LifeId, MessageId, RoomName, V
 use super::LocalRoom;
 use super::proofs::check_proofs_enabled;
 use super::write::unexpected;
+use crate::audit::AccessKind;
 use crate::rooms::Rooms;
 
 impl LocalRoom {
@@ -127,15 +128,18 @@ impl LocalRoom {
         Ok(self.may_found(identity, options).then_some(options))
     }
 
-    /// The state of a room that a client joins. Creates the room if needed and allowed, but not if the client names a
-    /// life, as that life is over.
+    /// The state of a room that a client joins, or whose app's view it watches. Creates the room if needed and allowed, but not if the
+    /// client names a life, as that life is over.
     ///
     /// # Errors
     /// `not_found`, `recreated`; `unavailable`, …
     pub(crate) async fn open(&self, identity: &Identity, life: Option<LifeId>) -> Result<RoomInfo, Error> {
-        if let Some(info) = self.find(life).await? {
+        let view = self.current_view().await?;
+        if let Some(info) = self.find_in(&view, life).await? {
+            self.audit_read(AccessKind::Read, (&view, &info), identity, &[Action::Subscribe]).await?;
             return Ok(info);
         }
+        drop(view);
         if life.is_some() {
             return Err(errors::not_found(&self.name));
         }

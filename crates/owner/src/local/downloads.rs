@@ -122,7 +122,7 @@ impl LocalRoom {
         if !identity.sees(&self.name) {
             return Err(forbidden(&self.name));
         }
-        let room = self.visible_in(view, identity, &ACTIONS, life).await?.info;
+        let room = self.readable_in(view, identity, &ACTIONS, life).await?.info;
         Ok(Readable { life: room.life, first: room.first })
     }
 

@@ -14,6 +14,7 @@ use roomkeeper_types::{Access, Action, LifeId, MessageId};
 
 use super::LocalRoom;
 use super::write::unexpected;
+use crate::audit::AccessKind;
 
 /// Grants of a list that names no limit.
 const LIMIT_DEFAULT: u32 = 100;
@@ -61,6 +62,19 @@ impl LocalRoom {
             // The token changed while the command waited. "No grant" would make the client drop its copy of the room.
             Err(forbidden(&self.name))
         }
+    }
+
+    /// Like `visible_in`, for a command that returns content. It records a privileged read.
+    pub(super) async fn readable_in(
+        &self,
+        view: &View,
+        identity: &Identity,
+        actions: &'static [Action],
+        life: Option<LifeId>,
+    ) -> Result<VisibleRoom, Error> {
+        let room = self.visible_in(view, identity, actions, life).await?;
+        self.audit_read(AccessKind::Read, (view, &room.info), identity, actions).await?;
+        Ok(room)
     }
 
     pub(super) async fn seen_by(

@@ -47,7 +47,7 @@ impl LocalRoom {
         consumer: Option<ConsumerId>,
     ) -> Result<Start, Error> {
         let rows = self.owned.view();
-        let room = self.visible_in(&rows, identity, &[Action::Subscribe], Some(life)).await?;
+        let room = self.readable_in(&rows, identity, &[Action::Subscribe], Some(life)).await?;
         let VisibleRoom { info, visibility } = &room;
         let cursor = match consumer {
             Some(consumer) => {

@@ -19,8 +19,10 @@ use roomkeeper_types::{Access, Action, LifeId, Offset, RoomName, UserId};
 
 use super::across::{Across, Answers, Partial};
 use super::cursors::Cursor;
+use super::privileged::is_privileged_read;
 use super::read::counting;
 use super::view_in_time;
+use crate::audit::AccessKind;
 use crate::rooms::Rooms;
 use crate::tails::Tails;
 
@@ -64,9 +66,8 @@ async fn own_rooms(
     let views = try_join_all(readings.map(|reading| view_in_time(rooms, reading))).await?;
     let views: Vec<_> = views.into_iter().map(|view| bill.meter(view)).collect();
     let user = reader.user();
-    let (reader, ask, hub) = (reader.clone(), ask.clone(), rooms.hub.clone());
+    let (reader, ask, owner) = (reader.clone(), ask.clone(), rooms.clone());
     let (shards, settling) = (shards.to_vec(), rooms.config().presence_settling);
-    let tails = rooms.tails.clone();
     let read = move || {
         let mut found = Vec::new();
         let mut next: Option<RoomName> = None;
@@ -79,6 +80,7 @@ async fn own_rooms(
         let mut page = Page { rooms: Vec::new(), next };
         let mut bytes_left = REPLY_BYTES;
         let units_max = bill.units() + DETAILS_UNITS_MAX;
+        let mut needs_record = ask.last || ask.page.is_some_and(|count| count > 0);
         for (name, index) in found {
             if page.next.as_ref().is_some_and(|next| name > *next) {
                 break;
@@ -89,11 +91,15 @@ async fn own_rooms(
             }
             // It is in the view that its name was found in.
             let Some(info) = read::room(&views[index], &name)? else { continue };
-            let members = || hub.member_count(info.life, counting(&shards[index], &info, settling));
+            if needs_record && is_privileged_read(&views[index], &reader, &info, LISTING)? {
+                owner.record_access_across(AccessKind::Read, ask.prefix.as_deref(), &reader);
+                needs_record = false;
+            }
+            let members = || owner.hub.member_count(info.life, counting(&shards[index], &info, settling));
             let members = info.options.presence.then(members).flatten();
             let room = RoomSummary {
                 owner: Some(node),
-                ..summary(&views[index], &tails, &reader, &ask, info, members, bytes_left)?
+                ..summary(&views[index], &owner.tails, &reader, &ask, info, members, bytes_left)?
             };
             bytes_left = bytes_left.saturating_sub(room_size(&room));
             page.rooms.push(room);

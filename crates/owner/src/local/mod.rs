@@ -20,6 +20,7 @@ mod members_only;
 mod membership;
 mod notifications;
 mod page;
+mod privileged;
 mod proofs;
 mod read;
 mod retention;
@@ -78,6 +79,8 @@ pub struct LocalRoom {
     learned: Arc<Learned>,
     /// Counts the rows that a client's command reads.
     bill: Option<Arc<Bill>>,
+    /// The address of a command's client, for the audit log.
+    address: Option<IpAddr>,
     /// Whether a former owner may have run the single command.
     may_be_done: bool,
     /// When a single command arrived. A pipeline's commands each have their own time.
@@ -111,6 +114,7 @@ impl LocalRoom {
             trace: Trace::default(),
             learned: Arc::default(),
             bill: None,
+            address: None,
             may_be_done: false,
             arrived: None,
         }
@@ -284,7 +288,7 @@ impl LocalRoom {
             _ => None,
         };
         let admitted = self.admit_command(identity, &command).await?;
-        let reply = Self { bill, ..self.clone() }.run((identity, from), command, deadline).await?;
+        let reply = Self { bill, address: from, ..self.clone() }.run(identity, command, deadline).await?;
         admitted.commit();
         Ok(reply)
     }
@@ -298,18 +302,14 @@ impl LocalRoom {
         if paid > deadline.max(now) { Err(errors::timed_out()) } else { Ok(()) }
     }
 
-    async fn run(
-        &self,
-        (identity, from): (&Identity, Option<IpAddr>),
-        command: Command,
-        deadline: Instant,
-    ) -> Result<Reply, Failure> {
+    async fn run(&self, identity: &Identity, command: Command, deadline: Instant) -> Result<Reply, Failure> {
         let user = identity.user().clone();
         Ok(match command {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
             Command::Commit(commit) => Reply::Commit(self.commit(identity, commit).await?),
             Command::Grant(grant) => {
                 self.check_invitation(identity, grant.by, Invitation::Grant(grant.user.clone())).await?;
+                self.audit_grant(identity, &grant.user);
                 let actions = grant.actions.unwrap_or(Actions::MEMBER);
                 let change = GrantChange { user: grant.user, actions, since: grant.since };
                 Reply::Grant(self.change_grant(identity, grant.room.life, change, grant.unread).await?)
@@ -352,7 +352,7 @@ impl LocalRoom {
                 Reply::Create(self.create(identity, create).await?)
             }
             Command::Delete(room) => {
-                self.delete_for(identity, from, room.life).await.map(|()| Reply::Delete)?
+                self.delete_for(identity, self.address, room.life).await.map(|()| Reply::Delete)?
             }
             Command::Hello(_)
             | Command::Heartbeat(_)

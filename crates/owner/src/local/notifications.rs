@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::LocalRoom;
+use crate::audit::AccessKind;
 
 /// Whom a message notifies now. `completed` and the content are missing if that is nobody.
 #[derive(Debug, Default, Serialize)]
@@ -72,6 +73,9 @@ impl LocalRoom {
         let Some(room) = room.filter(|room| life.is_none_or(|life| life == room.life)) else {
             return Ok(Notifications::default());
         };
+        if identity.allows(Action::History, &self.name) {
+            self.audit_read(AccessKind::Read, (&rows, &room), identity, &[Action::History]).await?;
+        }
         let question =
             Question { asker: Reader::new(identity, &self.name), offset, users, now: self.owned.now() };
         let tails = self.rooms.tails.clone();

@@ -36,7 +36,7 @@ impl LocalRoom {
         let mut view = self.current_view().await?;
         let mut indexing_since = None;
         loop {
-            let room = self.visible_in(&view, identity, &[Action::History], page.room.life).await?.info;
+            let room = self.readable_in(&view, identity, &[Action::History], page.room.life).await?.info;
             let life = room.life;
             let head = room.next;
             let reader = PageReader { user: identity.user().clone(), threads: page.threads };

@@ -17,6 +17,7 @@ use roomkeeper_types::{ClusterId, LifeId, Offset, UserId};
 use tokio::time::timeout;
 
 use super::{LocalRoom, VisibleRoom};
+use crate::audit::AccessKind;
 use crate::rooms::Rooms;
 
 /// Messages of a page that names no limit, and the most of one. Each proof has a hash of 44 characters for every doubling of the
@@ -88,6 +89,7 @@ impl LocalRoom {
         wanted: Wanted,
     ) -> Result<Vec<Proven>, Error> {
         let (view, VisibleRoom { info, visibility }) = self.provable(reader, life).await?;
+        self.audit_read(AccessKind::Read, (&view, &info), reader, &[Action::History]).await?;
         let RoomInfo { life, first, next, .. } = info;
         let size = wanted.size.unwrap_or(next.get() - 1);
         if wanted.size.is_some() {

@@ -19,6 +19,7 @@ use roomkeeper_types::{Access, Action, Life, LifeId, Offset};
 use tokio::time::Instant;
 
 use super::{LocalRoom, VisibleRoom};
+use crate::audit::AccessKind;
 use crate::summaries;
 
 /// Items of a history that names no limit.
@@ -81,7 +82,7 @@ impl LocalRoom {
     pub(crate) async fn history(&self, identity: &Identity, history: &History) -> Result<HistoryOk, Error> {
         let view = self.current_view().await?;
         let VisibleRoom { info, visibility } =
-            self.visible_in(&view, identity, &[Action::History], history.room.life).await?;
+            self.readable_in(&view, identity, &[Action::History], history.room.life).await?;
         let needs_anchors = identity.is_of_node() && info.options.access == Access::Granted;
         let span = Span::new(history.from, info.first, info.next)?;
         let limit = match (history.limit, history.from) {
@@ -124,6 +125,7 @@ impl LocalRoom {
         let rows = self.current_view().await?;
         let info =
             self.find_in(&rows, watch.room.life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        self.audit_read(AccessKind::Read, (&rows, &info), identity, &[Action::Subscribe]).await?;
         let view = ViewId::new(&self.name, watch);
         let value = if view.is_summary() {
             let args = decode_summary_args_json(view.args.as_ref())?;

@@ -16,7 +16,9 @@ use tokio::time::Instant;
 
 use super::across::{Across, Answers, Partial};
 use super::list::visible_names;
+use super::privileged::is_privileged_read;
 use super::{LocalRoom, current_view};
+use crate::audit::AccessKind;
 use crate::rooms::Rooms;
 use crate::search::{Plan, SearchPage, Searched};
 
@@ -89,6 +91,12 @@ impl Admitted {
             return Ok(None);
         }
         searched.truncate(ROOMS_MAX);
+        for room in &searched {
+            if is_privileged_read(&room.rows, reader, &room.info, &[Action::History])? {
+                rooms.record_access_across(AccessKind::Search, list.prefix.as_deref(), reader);
+                break;
+            }
+        }
         let mut found = rooms.searches.scan(reader.user(), plan, &searched, begun)?;
         found.incomplete = is_cut;
         Ok(Some(found))
@@ -118,8 +126,9 @@ impl LocalRoom {
     pub(super) async fn search(&self, identity: &Identity, search: &Search) -> Result<SearchOk, Error> {
         let plan = Plan::new(search)?;
         let admitted = Admitted::wait(&self.rooms, identity, std::slice::from_ref(&self.owned)).await?;
-        let room =
-            self.visible_in(&admitted.shards[0].1, identity, &[Action::History], search.room.life).await?;
+        let view = &admitted.shards[0].1;
+        let room = self.visible_in(view, identity, &[Action::History], search.room.life).await?;
+        self.audit_read(AccessKind::Search, (view, &room.info), identity, &[Action::History]).await?;
         let life = room.info.life;
         let rooms = self.rooms.clone();
         let reader = identity.clone();

@@ -1,14 +1,16 @@
 //! `roomkeeper audit show`: prints the audit log, which the cluster stores in a room.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
 use futures::StreamExt;
+use roomkeeper_auth::Role;
 use roomkeeper_client::protocol::{ErrorCode, From};
 use roomkeeper_client::types::RoomName;
 use roomkeeper_client::{Event, LogItem, Room};
-use roomkeeper_owner::audit::{Act, AuditEvent, AuditRecord, LeftOut};
+use roomkeeper_owner::audit::{Access, Act, AuditEvent, AuditRecord, FurtherAccesses, LeftOut};
 
 use crate::cli::trouble::FINE;
 use crate::cli::{ConnectArgs, print};
@@ -97,19 +99,30 @@ fn words(AuditRecord { at, node, event }: &AuditRecord) -> String {
             format!("not listed: {}{acts}", print::count(*refusals, "further refusal"))
         }
         AuditEvent::Act(Act { request, user, role, from, status, note }) => {
-            let user = user.as_ref().map_or("somebody", |user| user.as_str());
-            let role = role.map_or(String::new(), |role| format!(" ({role})"));
-            let from = from.map_or(String::new(), |from| format!(" from {from}"));
+            let caller = caller(user.as_ref().map_or("somebody", |user| user.as_str()), *role, *from);
             let result = match status {
                 200..=299 => "done",
                 500.. => "not known to be done",
                 _ => "refused",
             };
             let note = note.as_ref().map_or(String::new(), |note| format!(": {note}"));
-            format!("{user}{role}{from}: {result}: {request}{note}")
+            format!("{caller}: {result}: {request}{note}")
+        }
+        AuditEvent::Access(Access { kind, rooms, user, role, from }) => {
+            format!("{}: privileged {}: {rooms}", caller(user.as_str(), *role, *from), kind.name())
+        }
+        AuditEvent::FurtherAccesses(FurtherAccesses { kind, user, count }) => {
+            format!("{user}: privileged {}: {count} more in the last hour, not listed", kind.name())
         }
     };
     format!("{at} {node} {what}")
+}
+
+/// `ann (operator) from 10.0.0.5`.
+fn caller(user: &str, role: Option<Role>, from: Option<IpAddr>) -> String {
+    let role = role.map_or(String::new(), |role| format!(" ({role})"));
+    let from = from.map_or(String::new(), |from| format!(" from {from}"));
+    format!("{user}{role}{from}")
 }
 
 #[cfg(test)]
@@ -127,6 +140,8 @@ mod tests {
             shown(act),
             "2026-12-20T18:30:00Z n2 ann (operator) from 10.0.0.5: refused: POST /v1/nodes/3/drain: add a node first"
         );
+        let access = r#"{"at":0,"node":1,"access":{"kind":"self_grant","rooms":"group:board","user":"sam"}}"#;
+        assert_eq!(shown(access), "1970-01-01T00:00:00Z n1 sam: privileged self_grant: group:board");
         let event = AuditEvent::LeftOut(LeftOut { refusals: 1_200, acts: 0 });
         let left_out = AuditRecord { at: Timestamp(0), node: NodeId(1), event };
         assert!(words(&left_out).ends_with("n1 not listed: 1,200 further refusals"), "{}", words(&left_out));

@@ -15,14 +15,18 @@ use crate::common::{Cluster, Rest, apps, config};
 
 /// These fields of each act in the audit log of the node with this client URL.
 pub(super) async fn acts(url: &str, fields: &[&str]) -> Value {
+    records(url, "act", fields).await
+}
+
+/// These fields of each record of one type, which the user ann reads as a viewer.
+pub(super) async fn records(url: &str, event: &str, fields: &[&str]) -> Value {
     // The clock advances only when the nodes have nothing left to do.
     sleep(Duration::from_secs(1)).await;
     let reader = Rest::new(url).with("authorization", bearer(&token_with_role(Some("viewer"))));
     let answer = reader.get("/v1/rooms/~cluster:audit/messages").await;
     let items = answer.body["items"].as_array().unwrap().iter();
-    items
-        .map(|item| fields.iter().map(|field| item["data"]["act"][field].clone()).collect::<Value>())
-        .collect()
+    let events = items.filter_map(|item| item["data"].get(event));
+    events.map(|event| fields.iter().map(|field| event[field].clone()).collect::<Value>()).collect()
 }
 
 /// Starts a node that asks for tokens, with this path on its loopback admin port. Returns the client and the admin URL.

@@ -18,6 +18,7 @@ mod membership;
 mod narrower;
 mod notifications;
 mod plain_http;
+mod privileged;
 mod providers;
 mod relays;
 mod revoked;
@@ -40,11 +41,14 @@ fn now() -> u64 {
     crate::common::now().millis() / 1_000
 }
 
-/// A token of this user with these scopes, that runs out at this time, in seconds.
-fn token_until(user: &str, scopes: Value, exp: u64) -> String {
-    let claims = json!({ "sub": user, "exp": exp, "scopes": scopes });
+fn sign(claims: Value) -> String {
     let claims = serde_json::from_value(claims).unwrap();
     SigningKey::read(KEY).unwrap().sign(&"k".parse().unwrap(), &claims).unwrap()
+}
+
+/// A token of this user with these scopes, that runs out at this time, in seconds.
+fn token_until(user: &str, scopes: Value, exp: u64) -> String {
+    sign(json!({ "sub": user, "exp": exp, "scopes": scopes }))
 }
 
 fn token(user: &str, scopes: Value) -> String {
@@ -61,11 +65,7 @@ const EVERYTHING: [&str; 7] = ["publish", "subscribe", "history", "create", "del
 /// A token that may do everything with all shared rooms. Its role lets it create open rooms by using them.
 fn master(user: &str) -> String {
     let scopes = scope("*", &EVERYTHING);
-    let claims = json!({ "sub": user, "exp": now() + 600, "scopes": scopes, "cluster_role": "viewer" });
-    SigningKey::read(KEY)
-        .unwrap()
-        .sign(&"k".parse().unwrap(), &serde_json::from_value(claims).unwrap())
-        .unwrap()
+    sign(json!({ "sub": user, "exp": now() + 600, "scopes": scopes, "cluster_role": "viewer" }))
 }
 
 /// The same without a role.
@@ -75,9 +75,7 @@ fn backend(user: &str) -> String {
 
 /// A token without scopes, and with this role in the cluster.
 pub(crate) fn token_with_role(role: Option<&str>) -> String {
-    let claims = json!({ "sub": "ann", "exp": now() + 600, "cluster_role": role });
-    let claims = serde_json::from_value(claims).unwrap();
-    SigningKey::read(KEY).unwrap().sign(&"k".parse().unwrap(), &claims).unwrap()
+    sign(json!({ "sub": "ann", "exp": now() + 600, "cluster_role": role }))
 }
 
 pub(crate) fn bearer(token: &str) -> String {

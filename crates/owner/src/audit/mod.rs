@@ -1,12 +1,15 @@
-//! The audit log: requests to the admin port that change something or are refused, and deletions or imports of rooms and changes of
-//! their options.
+//! The audit log: requests to the admin port that change something or are refused, deletions or imports of rooms and changes of
+//! their options, and privileged accesses to content.
 //!
 //! Each record becomes a line of the node's log at once, and then a message in the room `~cluster:audit`. It waits in memory while that
 //! room has no owner. Three kinds of record are only counted there, so that clients cannot fill disks or memory: refusals beyond
-//! `REFUSALS_MAX`, deletions beyond `DELETIONS_MAX`, and records that arrive while `WAITING_MAX` wait.
+//! `REFUSALS_MAX`, deletions beyond `DELETIONS_MAX`, and records that arrive while `WAITING_MAX` wait. Accesses have bounds of their
+//! own, in `accesses`.
 //!
 //! A room survives the loss of a node, and existing tools can read it. No request waits for its record, because recovery must work
 //! while no room has an owner.
+
+mod accesses;
 
 use std::collections::{HashSet, VecDeque};
 use std::net::IpAddr;
@@ -20,6 +23,10 @@ use roomkeeper_types::{MessageId, NodeId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
+
+use accesses::{Accesses, Destination};
+
+pub use accesses::{Access, AccessKind, FurtherAccesses};
 
 /// Records that wait for the room's owner. Later ones are in the node's log only.
 const WAITING_MAX: usize = 1_024;
@@ -55,6 +62,10 @@ pub enum AuditEvent {
     Act(Act),
     /// So much is not recorded one by one.
     LeftOut(LeftOut),
+    /// The first of equal privileged accesses within an hour.
+    Access(Access),
+    /// A user's privileged accesses that are not recorded one by one.
+    FurtherAccesses(FurtherAccesses),
 }
 
 /// A request to the admin port, or to delete or change a room.
@@ -83,7 +94,7 @@ pub struct Act {
 pub struct LeftOut {
     /// Refusals: there were too many, or they were the same.
     pub refusals: u64,
-    /// Others, which only the node's log has: the room had no owner for too long, or clients deleted too many rooms.
+    /// Others, which only the node's log has: the room had no owner for too long, or clients deleted or accessed too many rooms.
     pub acts: u64,
 }
 
@@ -91,7 +102,7 @@ pub struct LeftOut {
 #[must_use]
 pub fn room_label(room: &RoomName) -> String {
     match room.as_str().split_once(':') {
-        Some((owner, _)) if room.user().is_some() => format!("{owner}:…"),
+        Some((owner, _)) if room.user().is_some() && !room.is_audit() => format!("{owner}:…"),
         _ => room.to_string(),
     }
 }
@@ -138,6 +149,7 @@ struct State {
     /// Deletions of this window by clients without a role.
     deletions: usize,
     begun: Instant,
+    accesses: Accesses,
 }
 
 impl Default for State {
@@ -148,6 +160,7 @@ impl Default for State {
             refusals: HashSet::new(),
             deletions: 0,
             begun: Instant::now(),
+            accesses: Accesses::new(Instant::now()),
         }
     }
 }
@@ -172,6 +185,11 @@ impl State {
             return is_admitted;
         }
         true
+    }
+
+    /// Whether the queue takes a record that a client causes. Half of it stays free for operators.
+    fn has_space_for_clients(&self) -> bool {
+        self.waiting.len() < WAITING_MAX / 2
     }
 
     fn push(&mut self, record: &AuditRecord) {
@@ -216,8 +234,7 @@ impl Audit {
         let mut state = self.state.lock();
         self.report_left_out(&mut state);
         if act.role.is_none() {
-            // Half of the queue stays free for operators.
-            if state.deletions >= DELETIONS_MAX || state.waiting.len() >= WAITING_MAX / 2 {
+            if state.deletions >= DELETIONS_MAX || !state.has_space_for_clients() {
                 state.left_out.acts += 1;
                 return;
             }
@@ -228,8 +245,36 @@ impl Audit {
         self.more.notify_one();
     }
 
+    /// Records a privileged access, unless it repeats a recent one.
+    pub(crate) fn record_access(&self, access: Access) {
+        let mut state = self.state.lock();
+        self.report_left_out(&mut state);
+        let has_space = state.has_space_for_clients();
+        let destination = state.accesses.admit(&access, has_space);
+        if destination == Destination::Room {
+            state.push(&self.stamp(AuditEvent::Access(access.clone())));
+            self.more.notify_one();
+        }
+        drop(state);
+        if destination != Destination::None {
+            access.log();
+        }
+    }
+
     fn report_left_out(&self, state: &mut State) {
-        if let Some(left_out) = state.turn(Instant::now()) {
+        let now = Instant::now();
+        if let Some((by_user, unattributed)) = state.accesses.turn(now) {
+            state.left_out.acts += unattributed;
+            for further in by_user {
+                tracing::info!(target: "roomkeeper::audit", ?further, "not recorded one by one");
+                if state.has_space_for_clients() {
+                    state.push(&self.stamp(AuditEvent::FurtherAccesses(further)));
+                } else {
+                    state.left_out.acts += further.count;
+                }
+            }
+        }
+        if let Some(left_out) = state.turn(now) {
             tracing::info!(target: "roomkeeper::audit", ?left_out, "not recorded one by one");
             state.push(&self.stamp(AuditEvent::LeftOut(left_out)));
         }
@@ -326,6 +371,19 @@ mod tests {
             (last.request.as_str(), left_out.acts),
             ("operator's", (WAITING_MAX - DELETIONS_MAX) as u64)
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn accesses_beyond_the_bound_of_a_user_are_counted_when_the_window_ends() {
+        let audit = Audit::new(NodeId(1), Clock::default());
+        let (kind, backend) = (AccessKind::Read, Identity::at_its_word("backend".parse().unwrap()));
+        for room in 0..accesses::USER_RECORDS_MAX + 3 {
+            audit.record_access(Access::new(kind, room.to_string(), (&backend, None)));
+        }
+        assert_eq!([records(&audit), records(&audit)].concat().len(), accesses::USER_RECORDS_MAX as usize);
+        tokio::time::advance(accesses::WINDOW).await;
+        let further = FurtherAccesses { kind, user: backend.user().clone(), count: 3 };
+        assert_eq!(records(&audit), [AuditEvent::FurtherAccesses(further)]);
     }
 
     #[test]
