@@ -4,7 +4,7 @@ use bytes::Bytes;
 use reqwest::Method;
 use roomkeeper_protocol::admin::{AppRows, Deletions};
 use roomkeeper_protocol::{CommandKind, RoomOptions};
-use roomkeeper_types::{OptionsChange, RoomName};
+use roomkeeper_types::{OptionsChange, RoomName, UserId};
 use serde::Deserialize;
 
 use crate::model::OptionsJson;
@@ -47,6 +47,21 @@ impl Client {
         let (url, body) =
             self.send_once(Method::PATCH, &format!("/v1/rooms/{}", room.in_path()), body).await?;
         json(&url, &body).map(|Changed { options }| options)
+    }
+
+    /// Opens the direct conversation of two users for the first of them, and returns its room, whose name begins with `prefix`. The name
+    /// depends on this client's user. It is safe to repeat, and requires the actions `create` and `manage`.
+    ///
+    /// # Errors
+    /// `forbidden`, also if somebody else has removed `user` from the room.
+    pub async fn open_direct(&self, user: &UserId, other: &UserId, prefix: &str) -> Result<RoomName, Error> {
+        #[derive(Deserialize)]
+        struct Opened {
+            room: RoomName,
+        }
+        let body = serde_json::json!({ "user": user, "other": other, "prefix": prefix }).to_string().into();
+        let (url, body) = self.send_once(Method::POST, "/v1/direct", body).await?;
+        json(&url, &body).map(|Opened { room }| room)
     }
 
     /// Counts what [`Client::set_options`] would delete now, and changes nothing. Requires the same actions.

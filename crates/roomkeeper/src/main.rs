@@ -18,6 +18,7 @@ mod doctor;
 mod events;
 mod exposure;
 mod files;
+mod import;
 mod limit;
 mod login;
 mod manual;
@@ -98,6 +99,9 @@ enum Command {
     Recover(recover::RecoverArgs),
     /// List, show, create, delete, read and write rooms
     Room(room::RoomArgs),
+    /// Import the export of another chat system
+    #[command(subcommand)]
+    Import(import::ImportCommand),
     /// Show how much space files take, and adopt a former cluster's files after a restore
     #[command(subcommand)]
     Files(files::FilesCommand),
@@ -224,6 +228,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Backup(command) => backup::run(command).await,
         Command::Recover(args) => recover::run(args).await,
         Command::Room(args) => room::run(args).await.map(|()| FINE),
+        Command::Import(command) => import::run(command).await,
         Command::Files(command) => files::run(command).await,
         Command::User(args) => user::run(args).await,
         Command::Limit(command) => limit::run(command).await,

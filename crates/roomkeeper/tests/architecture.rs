@@ -24,6 +24,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("room", "types sabotage rows"),
     ("export", "types platform room"),
     ("search", "types"),
+    ("slack", "types"),
     ("tls", "platform"),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("outbound", "tls ring"),
@@ -79,7 +80,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("cli", "types auth objects meta backup client bench platform tls"),
     (
         "roomkeeper",
-        "types sabotage protocol auth tls net sandbox objects datadir cluster backup outbound identity host limits delivery owner transfer gateway monitoring webhooks services erasure files client bench cli platform",
+        "types sabotage protocol auth tls net sandbox objects datadir cluster backup outbound identity host limits delivery owner transfer gateway monitoring webhooks services erasure files client bench cli platform slack",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "platform tls net"),
@@ -108,6 +109,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("rustls", &["tls"]),
     ("rcgen", &["tls"]),
     ("libcrux-ml-kem", &["tls"]),
+    ("rawzip", &["slack"]),
     // Rooms and apps know neither frames nor HTTP.
     ("tokio-tungstenite", &["gateway", "client", "bench", "chaos-tests"]),
     ("http", &["gateway", "relay"]),

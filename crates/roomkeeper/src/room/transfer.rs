@@ -184,10 +184,15 @@ pub(crate) fn describe_left_out(kind: &str, count: u64) -> String {
 
 /// Tells the operator how an imported room differs from its file.
 pub(crate) fn note_changes(imported: &Imported) {
-    let Imported { room, changed_options: changed, left_out, .. } = imported;
-    for (kind, count) in left_out {
-        eprintln!("note: left out of {room}: {}", describe_left_out(kind, *count));
+    for (kind, count) in &imported.left_out {
+        eprintln!("note: left out of {}: {}", imported.room, describe_left_out(kind, *count));
     }
+    note_changed_options(imported);
+}
+
+/// Tells the operator what the cluster's settings have changed in an imported room.
+pub(crate) fn note_changed_options(imported: &Imported) {
+    let Imported { room, changed_options: changed, .. } = imported;
     if changed.access.is_some() {
         eprintln!(
             "note: gateway.granted_rooms or its app makes {room} private: admit users with `roomkeeper room grant`"
