@@ -80,7 +80,10 @@ test("files come from one origin, once, and their token goes nowhere", async () 
     if (request.url!.startsWith("/moved")) response.writeHead(302, { location: elsewhere });
     response.end("bytes");
   });
-  const files = [`${origin}/a`, `${origin}/moved`, `${elsewhere}/b`].map((address) => ({ name: "a.txt", url_private: `${address}?t=secret` }));
+  const files = [`${origin}/a`, `${origin}/moved`, `${elsewhere}/b`].map((address) => ({
+    name: "a.txt",
+    url_private: `${address}?t=secret`,
+  }));
   const archive = { "channels.json": [{ id: "C1", name: "docs", members: ["U1"] }], "docs/2026-01-01.json": [message(1, "", { files })] };
   const flags = ["--prefix", "files.", "--files", "--files-origin", origin];
   await importSlack(archive, ...flags, "--dry-run");
