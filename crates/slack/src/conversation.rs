@@ -125,7 +125,7 @@ impl Conversation {
     }
 
     /// The members whose accounts are not deactivated.
-    pub(crate) fn readers(&self) -> impl Iterator<Item = &UserId> {
+    pub fn readers(&self) -> impl Iterator<Item = &UserId> {
         self.members.iter().filter(|user| user.is_active).map(|user| &user.name)
     }
 

@@ -150,10 +150,11 @@ impl Run {
         };
         let conversation = &self.workspace.conversations()[index];
         let room = with_retries(|| self.room_of(client, conversation)).await?;
-        let files = self
-            .downloads
-            .clone()
-            .map(|downloads| RoomDownloads::new(downloads, client.clone(), room.clone()));
+        // Without tokens, only a member may read the room. A token decides the user itself.
+        let reader =
+            conversation.readers().next().map_or_else(|| client.clone(), |it| client.as_user(it.clone()));
+        let files =
+            self.downloads.clone().map(|downloads| RoomDownloads::new(downloads, reader, room.clone()));
         let convert = move || {
             let file = tempfile::tempfile().context("cannot create a temporary file")?;
             let conversation = &run.workspace.conversations()[index];
