@@ -114,6 +114,7 @@ impl Mirror {
                 format!("{} of {} joins{members}", it.subscribers, it.joins)
             }
             Request::Page(..) => "page".to_owned(),
+            Request::Holds(number, _) => format!("holds {number}"),
             Request::Ping => "ping".to_owned(),
         };
         std::iter::from_fn(|| self.rooms.next_request()).map(describe).collect()
