@@ -65,7 +65,8 @@ const EXACT_INDEX: &str = "block_based_table_factory={index_shortening=kNoShorte
 /// A batch is sorted, so the memtable searches for a row's place from that of its table's previous row, and not from the top.
 const SORTED_INSERTS: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.1";
 /// Most new tables are not read soon. Their pages would cost the kernel's time, and displace those that are.
-const DIRECT_IO: &str = "use_direct_io_for_flush_and_compaction=true;use_direct_io_for_compaction_reads=true";
+/// Compactions still read through the cache. Otherwise they would open each table again, and a damaged footer would stop the database.
+const DIRECT_IO: &str = "use_direct_io_for_flush_and_compaction=true";
 /// Tables that one compaction below level 0 should read. RocksDB's default, 25, would not fit into a full disk's reserve.
 const COMPACTION_TABLES: u64 = 4;
 /// When a view ends, RocksDB would rewrite each table that reached the last level unmerged, only to reset its sequence numbers.

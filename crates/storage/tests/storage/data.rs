@@ -438,7 +438,5 @@ fn tables_bypass_the_page_cache_where_the_file_system_allows_it() {
     assert!(!names.iter().any(|name| name.to_string_lossy().ends_with("probe")), "{names:?}");
     names.retain(|name| name.to_string_lossy().contains("OPTIONS-"));
     let options = std::fs::read_to_string(names.last().unwrap()).unwrap();
-    for option in ["use_direct_io_for_flush_and_compaction", "use_direct_io_for_compaction_reads"] {
-        assert!(options.contains(&format!("{option}={is_allowed}")), "{option}");
-    }
+    assert!(options.contains(&format!("use_direct_io_for_flush_and_compaction={is_allowed}")));
 }
