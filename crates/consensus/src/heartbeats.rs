@@ -128,14 +128,3 @@ async fn ask(link: Arc<Link>, questions: Vec<Question>) {
         }
     }
 }
-
-/// Answers a node heartbeat from the votes on disk, without entering Raft.
-pub(crate) fn answer(registry: &Registry, heartbeat: &pb::NodeHeartbeat) -> pb::Following {
-    let follows = |asked: &pb::Leadership| {
-        registry.get(wire::group_id(asked.group)).is_some_and(|local| {
-            let on_disk = local.synced.get();
-            local.replica.0 == asked.to && on_disk.term == Epoch(asked.term) && on_disk.elected
-        })
-    };
-    pb::Following { follows: heartbeat.groups.iter().map(follows).collect() }
-}

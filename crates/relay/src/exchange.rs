@@ -13,11 +13,7 @@ use roomkeeper_types::IdMap;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::link::frames;
-
-/// Frames of other nodes are trusted to be as long as our own replies get, and as their clients' commands may be: nodes may have
-/// different `limits.max_frame`.
-pub const FRAME_MAX: u32 = 16 << 20;
+use crate::frames;
 
 /// A sender waits while this many bytes are unwritten.
 const UNWRITTEN_MAX: usize = Lane::Clients.window() as usize;

@@ -13,6 +13,7 @@ mod commands;
 mod connect;
 mod exchange;
 mod files;
+pub mod frames;
 pub mod link;
 mod outcome;
 mod peers;
@@ -22,7 +23,8 @@ pub use blocks::BLOCK_COPIES_PATH;
 pub use channel::Channel;
 pub use commands::{APP_FAILED, Failure};
 pub use connect::{Destination, Directory, PeerAddress, RELAY_HEADER, socket_url};
-pub use exchange::{Done, FRAME_MAX, Listener};
+pub use exchange::{Done, Listener};
+pub use frames::FRAME_MAX;
 pub use outcome::{Misdirected, OwnerElsewhere, RelayError, Relayed, ResponseBody};
 pub use peers::{
     CAUSE_HEADER, CLIENT_HEADER, CONNECTION_HEADER, Forwarded, Peers, TIMEOUT_HEADER, USER_HEADER,

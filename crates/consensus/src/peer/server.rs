@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt};
 use roomkeeper_net::{Credentials, shared_ticks};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{ClusterId, NodeId};
+use roomkeeper_types::{ClusterId, Epoch, NodeId};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tonic::metadata::MetadataMap;
@@ -24,7 +24,6 @@ use super::{
     Incarnations, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header, incarnation_in,
 };
 use crate::group::read_state;
-use crate::heartbeats;
 use crate::registry::{Local, Registry};
 use crate::wire::pb::{self, Envelope, peer_server};
 use crate::wire::{self, Body};
@@ -257,7 +256,7 @@ impl Serving {
             }
             Some(Body::AppendEnd(_)) => {}
             Some(Body::NodeHeartbeat(heartbeat)) if self.from.is_some() => {
-                let following = heartbeats::answer(&self.server.registry, &heartbeat);
+                let following = answer_heartbeat(&self.server.registry, &heartbeat);
                 send(&self.out, call, Ok(Body::Following(following))).await;
             }
             Some(body) => {
@@ -372,4 +371,15 @@ async fn send(out: &Out, call: u64, answer: Result<Body, String>) {
     if out.send(Ok(Envelope { call, group: 0, to: 0, body })).await.is_err() {
         tracing::trace!("the peer disconnected before it was answered");
     }
+}
+
+/// Answers a node heartbeat from the votes on disk, without entering Raft.
+fn answer_heartbeat(registry: &Registry, heartbeat: &pb::NodeHeartbeat) -> pb::Following {
+    let follows = |asked: &pb::Leadership| {
+        registry.get(wire::group_id(asked.group)).is_some_and(|local| {
+            let on_disk = local.synced.get();
+            local.replica.0 == asked.to && on_disk.term == Epoch(asked.term) && on_disk.elected
+        })
+    };
+    pb::Following { follows: heartbeat.groups.iter().map(follows).collect() }
 }

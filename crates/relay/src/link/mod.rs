@@ -6,12 +6,12 @@
 
 mod coalesce;
 mod dial;
-pub mod frames;
 mod liveness;
 mod streams;
 mod window;
 
 pub use crate::exchange::Lane;
+pub use crate::frames;
 pub use coalesce::coalesce;
 pub(crate) use dial::Links;
 pub use liveness::silence;

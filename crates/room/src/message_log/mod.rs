@@ -6,6 +6,7 @@
 
 mod bloom;
 mod busy_rooms;
+mod carried;
 mod id_filter;
 pub mod keys;
 pub(crate) mod mask;

@@ -54,13 +54,13 @@ impl Batch {
         out.into()
     }
 
-    pub(super) fn encoded_len(&self) -> usize {
+    pub(crate) fn encoded_len(&self) -> usize {
         let digests_len = |command: &Command| if self.carries_digests() { command.digests_len() } else { 0 };
         let lens = self.commands.iter().map(|command| command.encoded_len() + digests_len(command));
         Self::HEADER_LEN + lens.sum::<usize>()
     }
 
-    pub(super) fn put_with(&self, out: &mut Vec<u8>, put_command: impl FnMut(&mut Vec<u8>, &Command)) {
+    pub(crate) fn put_with(&self, out: &mut Vec<u8>, put_command: impl FnMut(&mut Vec<u8>, &Command)) {
         out.put_u8(match self.rules {
             Rules::Format3 => V1,
             Rules::Format4 => V2,

@@ -64,7 +64,7 @@
 mod access;
 mod batch;
 mod blocks;
-mod compressed;
+pub(crate) mod compressed;
 pub(crate) mod conversation;
 mod due;
 pub(crate) mod file;

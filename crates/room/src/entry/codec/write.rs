@@ -80,7 +80,7 @@ impl Command {
         1 + room + rest
     }
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u8(self.number());
         if let Some(room) = self.room() {
             out.put_name(room.as_str());

@@ -12,8 +12,9 @@ use std::task::{Poll, ready};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
 
-use crate::exchange::FRAME_MAX;
-
+/// Frames of other nodes are trusted to be as long as our own replies get, and as their clients' commands may be: nodes may have
+/// different `limits.max_frame`.
+pub const FRAME_MAX: u32 = 16 << 20;
 /// Size from which a writer adds no further frame to a chunk.
 pub const BATCH_BYTES: usize = 16 << 10;
 const HEADER_BYTES: usize = size_of::<u32>();
