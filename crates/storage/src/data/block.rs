@@ -157,7 +157,8 @@ mod tests {
         [b"b", b"c"].iter().for_each(|text| block::put_message(&mut body, |out| out.extend(*text)));
         block::put_compressed(&mut value, &body);
         let offers = Offers::from([((LIFE, Offset(2)), CompressedBlock::read(&value).unwrap())]);
-        let cases: [(&[(u64, &[u8])], bool); 6] = [
+        type Texts = &'static [(u64, &'static [u8])];
+        let cases: [(Texts, bool); 6] = [
             (&[(1, b"a"), (2, b"b"), (3, b"c"), (4, b"d"), (5, b"e")], true),
             (&[(2, b"b"), (3, b"c")], true),
             (&[(1, b"a"), (2, b"b")], false),
