@@ -82,6 +82,9 @@ impl Neighbours {
             failures: Mutex::default(),
         };
         let mut author = neighbours.connect("author", 0).await?;
+        for room in neighbours.archives.iter().chain([&neighbours.chat]) {
+            author.ok("create", json!({ "room": room, "options": { "access": "token" } })).await?;
+        }
         let members: Vec<_> = (0..READERS).map(|number| json!({ "user": reader(number) })).collect();
         for number in 0..CHANNELS {
             let room = format!("{prefix}:channel-{number}");
