@@ -1,6 +1,6 @@
 //! State machines that have no task of their own.
 //!
-//! Whoever has an input for a resting machine runs it, on its own stack. Only a machine that has to wait, or that an event wakes, gets a
+//! The task that sends an input to a resting machine also runs that machine. Only a machine that has to wait, or that an event wakes, gets a
 //! task, and only until it rests again. So an input that needs no wait costs no queue and no wake-up, and one that waits holds up no
 //! other machine.
 

@@ -1,4 +1,4 @@
-//! Shares an [`Order`] with the owner's callbacks, answers the publishes that leave it, and wakes whoever sends them.
+//! Shares an [`Order`] with the owner's callbacks, answers the publishes that leave it, and wakes the actor that sends them.
 
 use std::future::poll_fn;
 use std::pin::Pin;

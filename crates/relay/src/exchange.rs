@@ -174,7 +174,7 @@ impl Exchange {
         let ended = State { has_ended: true, ..State::default() };
         let State { unanswered, .. } = std::mem::replace(&mut *self.state.lock(), ended);
         self.drained.notify_waiters();
-        // First, so that whoever gets such an outcome knows that the owner is lost.
+        // First, so that a pipeline knows that the owner is lost when it gets such an outcome.
         listener.end();
         for sent in unanswered.into_values() {
             (sent.done)(Err(lost()));
